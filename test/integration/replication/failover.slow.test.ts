@@ -29,7 +29,7 @@ async function untilAtRisk(cluster: Cluster, leader: ClusterNode, cause: string,
   await cluster.eventually(`the failover is at risk, because ${cause}`, async () => {
     const doctor = await cluster.transcript('doctor');
     expect(doctor).toContain('ATTENTION: [failover-at-risk]');
-    expect(doctor).toContain(`would leave no leader, because ${cause}. To do: ${remedy}`);
+    expect(doctor).toContain(`would stop the broker group, because ${cause}. To do: ${remedy}`);
     expect(await leader.metric(CRITICAL)).toBeGreaterThan(0);
     const stopz = await leader.get('/stopz');
     expect(stopz).toMatchObject({ status: 503, body: expect.stringContaining(cause) });
@@ -70,19 +70,43 @@ describe.each([
   });
 });
 
-test('a witness whose disk hangs is reported before a failover needs it', async () => {
+test.each(['witness', 'follower'])('an idle %s whose disk hangs is reported', async (kind) => {
   const variables = SLOW_DISK_VARIABLES;
   const cluster = await startCluster({ witness: true, processes: true, variables });
   await cluster.createTopic(TOPIC);
   const leader = await untilWell(cluster);
-  const witness = cluster.witness();
+  const member = kind === 'witness' ? cluster.witness() : await cluster.follower();
 
-  delaySyncs([witness], Infinity);
-  await untilAtRisk(cluster, leader, 'member 2 has a hanging disk', 'repair or replace that disk');
-  expect((await witness.get('/readyz')).body).toContain('the disk of the witness hangs');
+  delaySyncs([member], Infinity);
+  await cluster.eventually('the leader must not stop', async () => {
+    expect((await leader.get('/stopz')).body).toContain(`member ${member.id} has a hanging disk`);
+    expect(await cluster.transcript('doctor')).toContain('[failover-at-risk]');
+    return true;
+  });
 
-  delaySyncs([witness], 0);
+  delaySyncs([member], 0);
   await expectFailover(cluster);
+});
+
+test('no other member may stop while a replica waits for its clients to leave', async () => {
+  const settings = { maxDrainMs: 60_000 };
+  const cluster = await startCluster({
+    witness: true,
+    nameserver: true,
+    processes: true,
+    settings,
+  });
+  await cluster.createTopic(TOPIC);
+  const leader = await untilWell(cluster);
+  const others = [await cluster.follower(), cluster.witness()];
+  await cluster.remoting(leader).send(TOPIC, 'from a client that stays');
+
+  process.kill(leader.pid, 'SIGTERM');
+  for (const node of others)
+    await cluster.eventually(`${node.name} must not stop`, async () =>
+      (await node.get('/stopz')).body.includes('is stopping'),
+    );
+  await leader.kill();
 });
 
 test('with minInSyncReplicas 2, a replica may stop only after the printed change', async () => {

@@ -21,6 +21,8 @@ async function obstacleOf(reports: MemberReports): Promise<string | null> {
   if (reports.olderIds.length > 0) return null;
   const others = await reports.ofPeers();
   if (!others.some((one) => one.nodeId === leaderId)) return `replica ${leaderId} does not respond`;
+  const stopping = others.find(({ isStopping }) => isStopping);
+  if (stopping !== undefined) return `replica ${stopping.nodeId} is stopping`;
   // A follower that lags far behind has made its leader the sole copy.
   const risks = failureRisks([...others, own], Infinity);
   return stopObstacleOf(risks.find((risk) => risk.nodeId === nodeId));

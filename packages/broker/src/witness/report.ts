@@ -3,7 +3,7 @@ import { type WitnessDriver } from '@raftmq/raft';
 import { MemberReports, type MemberReportsOptions } from '../cluster/replicas/member-reports.js';
 import { HANGING_MS } from '../maintenance/health/disk-findings.js';
 
-/** The reports of a witness. Each of its own also makes it test its disk now and then. */
+/** The reports of a witness. */
 export function witnessReports(
   nodeId: number,
   driver: WitnessDriver,
@@ -14,7 +14,6 @@ export function witnessReports(
 }
 
 function witnessReport(nodeId: number, driver: WitnessDriver): MemberReport {
-  driver.probeDisk();
   const { term, leaderId, participates, mark, diskWaitMs } = driver.status();
   return {
     ...EMPTY_REPORT,

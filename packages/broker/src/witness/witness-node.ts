@@ -124,7 +124,7 @@ async function open(
   const reports = witnessReports(nodeId, driver, { transport, clock });
   lifecycle.opened('raft', () => driver.stop());
   await driver.start();
-  const { task } = new FailoverCheck({ reports, lagEntriesMax: Infinity, clock });
+  const { task } = new FailoverCheck({ reports, driver, lagEntriesMax: Infinity, clock });
   task.start();
   lifecycle.opened('failover check', () => task.stop());
   const registry = createMetricsRegistry();

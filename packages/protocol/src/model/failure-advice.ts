@@ -23,7 +23,7 @@ const DEFECTS: Readonly<Record<Defect['kind'], readonly [problem: string, remedy
 };
 
 const EFFECTS: readonly (readonly [text: string, applies: (risk: FailureRisk) => boolean])[] = [
-  ['would leave no leader', ({ outage }) => outage === 'no-leader'],
+  ['would stop the broker group', ({ outage }) => outage === 'no-leader'],
   ['would stop all sends', ({ outage }) => outage === 'sends-refused'],
   ['can lose acknowledged messages', ({ losesMessages }) => losesMessages],
 ];

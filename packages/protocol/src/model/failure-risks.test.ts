@@ -123,7 +123,7 @@ test('a defect is a finding, and a design is a notice', () => {
   expect(riskFindings(risks)).toMatchObject({
     findings: [
       {
-        what: 'the failure of member 0 would leave no leader, because members 1 and 2 do not reach each other in time',
+        what: 'the failure of member 0 would stop the broker group, because members 1 and 2 do not reach each other in time',
         remedy: expect.stringMatching(/^check the firewall.*keep member 0 running$/),
       },
     ],

@@ -43,6 +43,8 @@ export interface MemberReport {
   readonly isDiskHanging: boolean;
   /** Whether it would refuse sends as the leader, because its disk is full. */
   readonly isDiskFull: boolean;
+  /** Whether it was told to stop, and does not wait for the other members. */
+  readonly isStopping: boolean;
   /** The last entry that its state reflects; -1 if it needs a snapshot. */
   readonly stateIndex: number;
   /** The number of archive files that it lacks, or has only in damaged form. */
@@ -91,6 +93,7 @@ export const EMPTY_REPORT: MemberReport = {
   isInstalling: false,
   isDiskHanging: false,
   isDiskFull: false,
+  isStopping: false,
   stateIndex: 0,
   missingArchiveFiles: 0,
   acknowledgesEarly: false,
@@ -127,6 +130,7 @@ const REPORT = shape.object<MemberReport>({
   isInstalling: flag,
   isDiskHanging: flag,
   isDiskFull: flag,
+  isStopping: flag,
   stateIndex: countOrNone,
   missingArchiveFiles: count,
   acknowledgesEarly: flag,

@@ -32,7 +32,7 @@ export class DiskWork {
   readonly #options: DiskWorkOptions;
   readonly #barrier = new SyncBarrier((step) => this.#release(step));
   #isSaving = false;
-  /** The newest term and vote that wait for the save in flight, and all steps that wait with them. */
+  /** The newest term and vote, and the steps that wait for their save, which has not begun. */
   #nextState: HardState | null = null;
   readonly #nextSteps: HeldStep[] = [];
   #appendsInFlight = 0;
@@ -68,6 +68,23 @@ export class DiskWork {
     this.#barrier.enter(step);
     if (hardState !== null) this.#save(hardState, step);
     if (appends.length > 0) this.#append(appends, step);
+  }
+
+  /**
+   * Saves the term and vote again, unless a save is in flight. No message waits for it.
+   * @param loaded the record on disk at the start
+   */
+  probe(loaded: HardState): void {
+    if (this.#halted || this.#isSaving) return;
+    this.#isSaving = true;
+    this.#writesInFlight++;
+    void this.#options.hardState
+      .save(this.#nextState ?? loaded)
+      .then(
+        () => this.#writeEnded(),
+        (error: unknown) => this.#writeFailed(error),
+      )
+      .then(() => this.#saveWaiting());
   }
 
   /** Nothing is released from now on. */

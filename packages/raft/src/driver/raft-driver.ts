@@ -144,6 +144,7 @@ export class RaftDriver {
   #startedAtMs = 0;
   #lastTurnAtMs = 0;
   /** When the timer for `#tick` fires; Infinity if none is set. */
+  #loadedState: HardState | null = null;
   /** What the core was last told. */
   #acceptsOneCopy = true;
   #tickAtMs = Infinity;
@@ -233,7 +234,8 @@ export class RaftDriver {
     assert(this.#state === 'new', 'a driver is started once');
     const { id, voters, random, config, replicaState, logVerification } = this.#options;
     const log = this.#log;
-    const hardState = withLogTerm(await this.#options.hardState.load(), log);
+    this.#loadedState = await this.#options.hardState.load();
+    const hardState = withLogTerm(this.#loadedState, log);
     if (this.#isStopped()) return;
     // Do not pass the applied index: after a power loss, the log may end before it until a leader
     // resends the entries.
@@ -464,6 +466,11 @@ export class RaftDriver {
 
   get #needsTwoCopies(): boolean {
     return (this.#options.minInSyncReplicas?.() ?? this.#config.minInSyncReplicas) > 1;
+  }
+
+  /** Writes to the disk, which an idle replica otherwise does only in a failover. A failure is fatal. */
+  probeDisk(): void {
+    if (this.#running()) this.#disk.probe(this.#loadedState!);
   }
 
   /** 2 if sends fail while this replica leads and no other stores them; otherwise 1. */

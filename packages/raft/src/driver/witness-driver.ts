@@ -43,9 +43,6 @@ export interface WitnessDriverStatus extends WitnessRecord {
   readonly diskWaitMs: number;
 }
 
-/** In election timeouts. */
-const PROBE_INTERVAL = 5;
-
 /** Connects the witness to its disk and the network. It closes only the transport. */
 export class WitnessDriver {
   readonly #options: WitnessDriverOptions;
@@ -56,7 +53,6 @@ export class WitnessDriver {
   #isSaving = false;
   /** When each write in flight began, oldest first. */
   readonly #writingSinceMs: number[] = [];
-  #writtenAtMs = -Infinity;
   #isStopped = false;
 
   constructor(options: WitnessDriverOptions) {
@@ -106,14 +102,11 @@ export class WitnessDriver {
   }
 
   /**
-   * Writes the record again, unless a write is recent or in flight. A witness otherwise writes only
+   * Writes the record again, unless a write is in flight. A witness otherwise writes only
    * during a failover, and would notice a failed disk only then.
    */
   probeDisk(): void {
-    const { clock, config } = this.#options;
-    const intervalMs = PROBE_INTERVAL * raftCoreConfig(config).minElectionTimeoutMs;
-    const isDue = clock.monotonicMs() - this.#writtenAtMs >= intervalMs;
-    if (!isDue || this.#isStopped || this.#isSaving || this.#writingSinceMs.length > 0) return;
+    if (this.#isStopped || this.#isSaving || this.#writingSinceMs.length > 0) return;
     this.#saving = this.#write(this.#witness.record).catch((error) => this.#fail(error));
   }
 
@@ -159,7 +152,6 @@ export class WitnessDriver {
     this.#writingSinceMs.push(clock.monotonicMs());
     await store.save(record);
     this.#writingSinceMs.shift();
-    this.#writtenAtMs = clock.monotonicMs();
   }
 
   #fail(error: unknown): void {

@@ -822,6 +822,7 @@ export declare namespace adminProto {
     /** Whether a write or sync has not returned for 5 s. */ readonly isDiskHanging: boolean;
     /** Whether it would refuse sends as the leader, because its disk is full. */ readonly isDiskFull: boolean;
     /** 2 if its settings make sends fail while only one replica stores them; otherwise 1. */ readonly copiesMin: number;
+    /** Whether it was told to stop, and does not wait for the other members. */ readonly isStopping: boolean;
   }
   interface MessageProperty { readonly name: string; readonly value: string; }
   interface MessagesResponse {

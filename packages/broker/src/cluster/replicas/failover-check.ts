@@ -5,6 +5,7 @@ import { type MemberReports } from './member-reports.js';
 
 export interface FailoverCheckOptions {
   readonly reports: MemberReports;
+  readonly driver: { probeDisk(): void };
   /** See `failureRisks`. */
   readonly lagEntriesMax: number;
   readonly clock: Clock;
@@ -12,14 +13,16 @@ export interface FailoverCheckOptions {
 
 /** Between two exchanges with each peer. */
 const INTERVAL_MS = 2_000;
+const CHECKS_PER_PROBE = 3;
 
-/** Runs on every member, because a follower's connections are idle until it stands for election. */
+/** Runs on every member, because its connections and its disk can be idle until an election. */
 export class FailoverCheck {
   readonly task: PeriodicTask;
   readonly #options: FailoverCheckOptions;
   #collecting: Promise<MemberReport[]> | null = null;
   /** As of the last check of {@link task}. */
   #criticalMembers = 0;
+  #checks = 0;
 
   constructor(options: FailoverCheckOptions) {
     const { clock } = options;
@@ -62,7 +65,10 @@ export class FailoverCheck {
   }
 
   async #check(): Promise<void> {
-    const risks = this.#risksOf(await this.collect()) ?? [];
+    const collected = await this.collect();
+    const hasPeers = collected.length > 1;
+    if (hasPeers && this.#checks++ % CHECKS_PER_PROBE === 0) this.#options.driver.probeDisk();
+    const risks = this.#risksOf(collected) ?? [];
     this.#criticalMembers = risks.filter(({ defects }) => defects.length > 0).length;
   }
 

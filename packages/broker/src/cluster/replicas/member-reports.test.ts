@@ -29,6 +29,7 @@ test('the announced loss begins one lease before the last entry, which a deposed
       isHeld: false,
       isDiskHanging: false,
       isDiskFull: false,
+      isStopping: false,
     }),
   });
   expect(planRecovery([report]).recovery).toMatchObject({ lastStoredAtMs: 49_100 });

@@ -23,7 +23,13 @@ export interface ReplicaReportOptions {
   /** The parts of the report that Raft does not know. */
   readonly facts: () => Pick<
     MemberReport,
-    'address' | 'lastStoredAtMs' | 'missingArchiveFiles' | 'isHeld' | 'isDiskHanging' | 'isDiskFull'
+    | 'address'
+    | 'lastStoredAtMs'
+    | 'missingArchiveFiles'
+    | 'isHeld'
+    | 'isDiskHanging'
+    | 'isDiskFull'
+    | 'isStopping'
   >;
 }
 

@@ -88,7 +88,6 @@ test.each<[string, (Partial<OtherReplica> | null)[], Own?]>([
   ['three of five remain', [{}, {}, null, {}]],
   ['its own vote does not count', [{}, null], { recovery: 'lost-disk' }],
   ['there is no quorum to keep', [{ leaderId: -1 }, null, null, null], { leaderId: null }],
-  ['the whole group is stopping', [{ stopState: 'waiting' }, null]],
 ])('a replica may stop if %s', async (...[, others, own]) => {
   expect(await obstacleWith(others, own)).toBeNull();
 });
@@ -127,8 +126,8 @@ test.each([
   expect(await obstacleWith([{ storageCondition }, {}, {}, {}])).toBe(reason);
   expect(await obstacleWith([{ storageCondition }], PAIR)).toBe(reason);
   expect(await obstacleWith([{}], PAIR)).toBeNull();
-  const stopping = { stopState: 'waiting' };
-  expect(await obstacleWith([{ storageCondition, ...stopping }, stopping])).toBeNull();
+  const stopping = { ...UP, stopState: 'waiting', storageCondition };
+  expect(await checkOf(3, () => stopping).wait(1)).toBe(true);
 });
 
 test('of two replicas that are told to stop at once, one waits until the other is back', async () => {
@@ -174,7 +173,6 @@ test.each<[string, Partial<OtherReplica> | null, Own, string | null]>([
     FOLLOWER,
     null,
   ],
-  ['a leader in a group that is stopping', { stopState: 'waiting' }, { witness: WITNESS }, null],
   [
     'a sole copy',
     null,
@@ -195,4 +193,13 @@ test.each<[string, Partial<OtherReplica> | null, Own, string | null]>([
   ],
 ])('with a witness, the obstacle for %s', async (...[, other, own, obstacle]) => {
   expect(await obstacleWith([other], own)).toBe(obstacle);
+});
+
+test.each<[string, number, Own]>([
+  ['one of three replicas', 3, {}],
+  ['a replica with a witness', 2, { witness: WITNESS }],
+])('%s stops with all the others only if it is told to', async (...[, size, own]) => {
+  const check = checkOf(size, (id) => (id === 1 ? { ...UP, stopState: 'stopping' } : null), own);
+  expect(await check.obstacle()).toBe('every other running replica is stopping');
+  expect(await check.wait(1)).toBe(true);
 });

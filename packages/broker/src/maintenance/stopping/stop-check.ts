@@ -140,7 +140,11 @@ export class StopCheck {
     // If every running replica was told to stop, the whole broker group is meant to stop.
     const remaining = present.filter(({ other }) => !isLeaving(other));
     const isSoleLeader = own.leaderId === own.id && own.witness?.soleId === own.id;
-    if (remaining.length === 0 && !(isSoleLeader && present.length === 0)) return null;
+    if (remaining.length === 0 && present.length > 0)
+      return this.state !== 'running' || isPair
+        ? null
+        : { reason: 'every other running replica is stopping', isUnconfirmed: false };
+    if (present.length === 0 && !isSoleLeader) return null;
     const repairs = others.flatMap(({ id, other }) => repairOf(id, other) ?? []);
     if (repairs.length > 0)
       return {

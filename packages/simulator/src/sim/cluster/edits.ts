@@ -942,10 +942,10 @@ export const sourceMutations = {
     '< MISSES_MAX',
     '< Infinity',
   ]),
-  'witness-disk-not-probed': inFailover('a witness writes only during a failover', [
-    'broker/src/witness/report.ts',
-    'driver.probeDisk();',
-    '',
+  'disk-not-probed': inFailover('an idle member writes only during a failover', [
+    'broker/src/cluster/replicas/failover-check.ts',
+    'collected.length > 1',
+    'false',
   ]),
   'hanging-disk-counts': inFailover('a member whose disk hangs counts for a failover', [
     RISKS,

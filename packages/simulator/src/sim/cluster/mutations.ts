@@ -315,7 +315,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'diverged-log-truncated': 47,
   'loss-announced-late': 87,
   'links-not-exercised': 37,
-  'witness-disk-not-probed': 37,
+  'disk-not-probed': 37,
   'hanging-disk-counts': 7,
   'full-disk-may-lead': 75,
 };

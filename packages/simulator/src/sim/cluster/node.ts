@@ -651,6 +651,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       isHeld,
       isDiskHanging: this.disk.waitMs >= HANGING_MS,
       isDiskFull: this.disk.isNearlyFull,
+      isStopping: false,
     });
     const reports = new MemberReports({
       own: () => replicaReport({ driver, log, facts }),
@@ -673,6 +674,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     this.#driver = driver;
     this.#recovery = recovery;
     this.#failover = new FailoverCheck({
+      driver,
       reports,
       lagEntriesMax: LAG_ENTRIES_MAX,
       clock: machineClock,

@@ -147,7 +147,12 @@ export class SimWitness {
     const reports = witnessReports(this.id, this.#driver, { transport, clock });
     await this.#driver.start();
     if (this.#scenario.checksFailover === true)
-      new FailoverCheck({ reports, lagEntriesMax: Infinity, clock }).task.start();
+      new FailoverCheck({
+        reports,
+        driver: this.#driver,
+        lagEntriesMax: Infinity,
+        clock,
+      }).task.start();
   }
 
   #failed({ alive }: SimProcess, error: unknown): void {

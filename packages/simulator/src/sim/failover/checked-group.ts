@@ -74,9 +74,14 @@ export class CheckedGroup extends ServedSite {
     this.serve();
     for (let round = 0; round < ROUNDS; round++) {
       await this.#becomeHealthy();
+      // Without sends, only the checks use the disks.
+      const isIdle = this.random.withProbability(0.5);
+      this.sends = !isIdle;
+      await this.run(2);
       const faults = Array.from({ length: this.random.pick([1, 1, 2, 3]) }, () => this.#inflict());
       await this.run(NOTICE);
       for (const machine of this.site.machines) await this.#failIfHarmless(machine, faults);
+      this.sends = true;
       this.#heal();
     }
   }
@@ -120,6 +125,7 @@ export class CheckedGroup extends ServedSite {
     // Earlier messages of that member may still arrive.
     await this.run(2);
     const { acked } = this;
+    this.sends = true;
     const serves = (): boolean => site.leader !== undefined && (!hadSends || this.acked > acked);
     if (!(await this.run(FAILOVER, serves)))
       world.violate('failover-works', `no send is acknowledged without n${machine.id}`);
