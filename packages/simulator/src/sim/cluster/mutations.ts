@@ -314,10 +314,10 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'loss-not-announced': 3,
   'diverged-log-truncated': 47,
   'loss-announced-late': 87,
-  'links-not-exercised': 37,
-  'disk-not-probed': 37,
+  'links-not-exercised': 56,
+  'disk-not-probed': 62,
   'hanging-disk-counts': 7,
-  'full-disk-may-lead': 75,
+  'full-disk-may-lead': 115,
 };
 
 export function isMutation(name: string): name is Mutation {
