@@ -2,6 +2,7 @@
 
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { errorText, MqError } from '@raftmq/base';
 import { type ClusterSecret } from './cluster-secret.js';
 
@@ -46,9 +47,12 @@ export class WitnessKey {
       );
     let lines: readonly string[];
     try {
-      lines = readFileSync(file, 'utf8').trim().split(/\s+/);
+      lines = readFileSync(resolve(file), 'utf8').trim().split(/\s+/);
     } catch (error) {
-      throw wrong(errorText(error));
+      throw new MqError(
+        'CONFIG_INVALID',
+        `setting "witnessKeyFile": ${errorText(error)}. Correct the path or the working directory, and let this user read the file that "raftmq init witness" wrote`,
+      );
     }
     for (const line of lines) {
       const prefix = LINE.exec(line)?.[1];

@@ -4,7 +4,13 @@ import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { FORMAT_VERSION_MIN } from '@raftmq/base';
 import { CHECKOUT } from '../../checkout.js';
-import { startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
+import {
+  createCluster,
+  raftmqInProcess,
+  startCluster,
+  type Cluster,
+  type ClusterNode,
+} from '../../harness/index.js';
 import { messagingClient } from '../../harness/messaging.js';
 import { doctorAt, inSync, sendThrough, TOPIC } from './witness.js';
 
@@ -141,6 +147,19 @@ test('the unit in the guide is a part of the one that the install job runs', () 
   const read = (path: string): string => readFileSync(join(CHECKOUT, path), 'utf8');
   const lines = /```ini\n(.*?)```/s.exec(read('docs/operate/witness.md'))![1]!.split('\n');
   expect(read('packages/cli/templates/raftmq-witness.service').split('\n')).toEqual(
-    expect.arrayContaining(lines.filter((line) => !line.startsWith('ExecStart='))),
+    expect.arrayContaining(lines.filter((line) => !/^(ExecStart|WorkingDirectory)=/.test(line))),
   );
+});
+
+test.each(['docs', 'docs/zh'])('the unit in %s finds the printed key file', async (docs) => {
+  const guide = readFileSync(join(CHECKOUT, docs, 'operate/witness.md'), 'utf8');
+  const cluster = await createCluster({ groups: 0, clusterSecret: true });
+  const below = (path: RegExp): string => join(cluster.directory, path.exec(guide)?.[1] ?? '');
+  const init = `init witness --broker-group broker-a --cluster-secret-file ${cluster.secretFile}`;
+  const out = below(/^mv witness (.*)/m);
+  const { stdout } = await raftmqInProcess([...init.split(' '), '--out', out]);
+  const printed = /--witness-key-file (\S+)/.exec(stdout)![1]!;
+  const witness = await cluster.createWitness();
+  await witness.start({ witnessKeyFile: join(below(/^WorkingDirectory=(.*)/m), printed) });
+  await cluster.eventually('it listens', async () => (await witness.get('/livez')).status === 200);
 });

@@ -226,13 +226,14 @@ test('a witness refuses to start with the key of another one, or with both crede
   const cluster = await createCluster({ groups: 0, clusterSecret: true });
   const witness = await cluster.createWitness();
   for (const [settings, error] of [
+    [{ witnessKeyFile: 'absent' }, "/absent'. Correct the path or the working directory"],
     [{ nodeId: 3 }, 'is for witness:DefaultCluster:broker-a:2, not'],
     [{ witnessKeyFile: cluster.secretFile }, 'is not the key of a witness'],
     [{ clusterSecretFile: cluster.secretFile }, 'remove clusterSecretFile'],
     [{ witnessKeyFile: undefined, host: '0.0.0.0' }, 'without a key'],
   ] as const) {
     await witness.start(settings);
-    expect(await witness.exited()).toBe(1);
+    expect(await witness.exited()).toBe(2);
     expect(witness.output).toContain(error);
     expect(witness.output).not.toContain(CLUSTER_SECRET);
   }

@@ -8,7 +8,7 @@ import {
 } from '@raftmq/base';
 import { readCommandLine, type CommandLine } from '@raftmq/base/command-line';
 import { witnessSettings } from './settings.js';
-import { startWitness, type WitnessNode } from './witness-node.js';
+import { checkWitnessSettings, startWitness, type WitnessNode } from './witness-node.js';
 
 const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;
@@ -18,12 +18,13 @@ const EXIT_USAGE = 2;
  * when it listens: `{"ready":true,"raftPort":10922,"metricsPort":5556,"pid":1}`.
  * @param argv the arguments after `raftmq witness`
  * @returns the exit code: 0 after a shutdown, a removal from the group, or help; 1 if the start or
- *   the disk failed; 2 for a usage error
+ *   the disk failed; 2 for an invalid setting or key file, which a restart does not correct
  */
 export async function main(argv: readonly string[]): Promise<number> {
   let command: CommandLine<typeof witnessSettings>;
   try {
     command = readCommandLine('witness', witnessSettings, argv, process.env);
+    if (command.kind !== 'print') checkWitnessSettings(command.settings);
   } catch (error) {
     if (!isMqError(error)) throw error;
     return failed(error, EXIT_USAGE);

@@ -3,7 +3,7 @@
  * and its metrics port. It has no log, serves no clients, and does not register at a NameServer.
  */
 import { randomBytes } from 'node:crypto';
-import { checkWitnessAccess } from '@raftmq/auth';
+import { checkWitnessAccess, WitnessKey } from '@raftmq/auth';
 import {
   counter,
   createMetricsRegistry,
@@ -69,14 +69,20 @@ export async function startWitness(options: WitnessNodeOptions): Promise<Witness
   }
 }
 
+/** @throws MqError CONFIG_INVALID if the settings conflict, or the key file is unusable */
+export function checkWitnessSettings(settings: WitnessSettings): void {
+  checkWitnessAccess(settings);
+  checkTlsSettings(settings, true);
+  if (settings.witnessKeyFile !== '') WitnessKey.read(settings.witnessKeyFile, settings);
+}
+
 async function open(
   options: WitnessNodeOptions,
   lifecycle: Lifecycle,
 ): Promise<Omit<WitnessNode, 'stop'>> {
   const { settings, logger, onFatal, onDismissed } = options;
   const { cluster, brokerGroup: group, nodeId, host } = settings;
-  checkWitnessAccess(settings);
-  checkTlsSettings(settings, true);
+  checkWitnessSettings(settings);
   const guardWith = readWitnessGuard(settings, logger);
   const tls = new NodeTls({
     settings,
