@@ -253,6 +253,8 @@ test('a call with the cluster secret is recorded, however it is sent', async () 
     channel.service(service).unary(method, request, { deadlineMs: null, headers });
   const recorded = async (): Promise<string[]> =>
     (await cluster.admin.audit.list({ kind: 'change', user: '(cluster secret)' })).events
+      // The broker group that starts later may read the users of the other one.
+      .filter(({ action }) => action !== 'ReadUserRecords')
       .map(({ action, resource }) => `${action} ${resource}`)
       .toReversed();
   await cluster.run('doctor');
@@ -276,4 +278,21 @@ test('a call with the cluster secret is recorded, however it is sent', async () 
   for (const name of ['one', 'two', 'three'])
     await call('PutTopic', { topic: { ...orders, name }, createOnly: true, onDemand: true });
   expect(await recorded()).toEqual([...calls, 'PutTopic Topic:*']);
+});
+
+test('a peer call that returns users is recorded, and its repetitions are counted', async () => {
+  const cluster = await startCluster({ secure: true });
+  const { signCall: sign } = new ClusterSecret(cluster.secretFile);
+  const channel = autoClose(new RpcChannel({ address: cluster.node().grpc, tls: null, sign }));
+  const peer = channel.service('raftmq.peer.v1.Peer');
+  const read = (fromBucket: number) => {
+    const request = { cluster: 'DefaultCluster', checksums: Buffer.alloc(65_536), fromBucket };
+    return peer.unary('ReadUserRecords', request, { deadlineMs: null });
+  };
+  const recorded = async () =>
+    (await cluster.admin.audit.list({ action: 'ReadUserRecords' })).events;
+  expect(await read(65_536)).toMatchObject({ records: [] });
+  expect(await recorded()).toEqual([]);
+  for (let i = 0; i < 3; i++) expect(await read(0)).not.toMatchObject({ records: [] });
+  expect(await recorded()).toMatchObject([{ user: '(cluster secret)', resource: 'User:*' }]);
 });

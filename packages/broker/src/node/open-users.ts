@@ -50,6 +50,7 @@ export function openUsers(parts: UsersParts): { users: Users; maintain: () => Pr
       ...(await metadataSync.otherAddresses()),
     ],
     channel: parts.api.channel,
+    audit: authorizer.audit,
     clock: parts.clock,
     logger,
   });

@@ -7,6 +7,7 @@
  * test/integration/security/users-cluster.slow.test.ts checks this with a slave whose master is down.
  */
 
+import { callerOf, type AuditLog } from '@raftmq/auth';
 import { errorText, MqError, PeriodicTask, type Clock, type Logger } from '@raftmq/base';
 import { type peerProto, type RpcChannel, type UnaryHandlers, type UnaryStub } from '@raftmq/rpc';
 import { isUserRecord } from '../../leader/users/user-records.js';
@@ -22,6 +23,7 @@ export interface UserCatchUpOptions {
   /** The addresses of all other brokers of the cluster. */
   readonly brokers: () => Promise<readonly string[]>;
   readonly channel: (address: string) => RpcChannel;
+  readonly audit: Pick<AuditLog, 'changed'>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -61,15 +63,23 @@ export class UserCatchUp {
   }
 
   peerHandlers(): UnaryHandlers<peerProto.Peer> {
-    const { cluster, store, exchange, freshness } = this.#options;
+    const { cluster, store, exchange, freshness, audit } = this.#options;
     return {
       ReadUserRecords: {
-        unary: (request) => {
+        unary: (request, context) => {
           if (request.cluster !== cluster)
             throw new MqError('BAD_REQUEST', `this broker is not in cluster ${request.cluster}`);
           const { buckets, records } = exchange.differences(request);
           const isCurrent = store.isReady && freshness.isCurrent;
-          return { buckets, records: records.filter(isUserRecord), isCurrent };
+          const users = records.filter(isUserRecord);
+          // A broker that already has these records gets none, and leaves no event.
+          if (users.length > 0)
+            audit.changed(
+              callerOf(context),
+              { resource: 'User:*', details: { readOnly: true }, repeats: 'stream' },
+              { result: 'success', error: '' },
+            );
+          return { buckets, records: users, isCurrent };
         },
       },
     };
