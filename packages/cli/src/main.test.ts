@@ -467,6 +467,10 @@ describe('administration', () => {
     expect((await run('raft status --json')).data).toContain('"recovery":"log-unverified"');
     fake.raft = [{ ...group, replicas: [{ ...replica, installedBytes: 70 }] }];
     expect((await run('raft status')).data).toContain('follower (installing: 70 bytes)');
+    fake.raft = [{ ...group, replicas: [{ ...replica, missingArchiveFiles: 2 }] }];
+    expect((await run('raft status')).data).toContain(
+      '(lacks 2 archive files with older messages)',
+    );
   });
 
   test('a replica that is down has no numbers', async () => {

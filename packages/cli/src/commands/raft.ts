@@ -50,12 +50,14 @@ function witnessRows({ group, term, witness }: RaftGroupStatus): (string | numbe
 }
 
 function roleOf(replica: RaftReplicaStatus, { pairMode, witness }: RaftGroupStatus): string {
-  const { up, learner, pairRole, recovery, installedBytes } = replica;
+  const { up, learner, pairRole, recovery, installedBytes, missingArchiveFiles } = replica;
   if (replica.refusal !== undefined) return REFUSING_ROLE;
   const role = pairRole ?? replica.role;
   if (!up && pairRole !== undefined) return `down (${pairRole})`;
   const notes = learner ? ['learner'] : [];
   if (witness?.soleId === replica.id) notes.push('only copy of the newest messages');
+  if (missingArchiveFiles !== undefined)
+    notes.push(`lacks ${counted(missingArchiveFiles, 'archive file')} with older messages`);
   if (!up) return notes.length === 0 ? 'down' : `down (${notes.join(', ')})`;
   if (pairRole === 'master')
     notes.push(replica.role === 'leader' ? (pairMode ?? '') : 'not serving');

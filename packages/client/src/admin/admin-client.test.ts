@@ -99,6 +99,7 @@ class FakeCluster {
         role: nodeId === 1 ? 'leader' : 'follower',
         recovery: nodeId === 1 ? 'none' : 'log-unverified',
         installedBytes: nodeId === 1 ? 0 : 5,
+        missingArchiveFiles: nodeId === 1 ? 0 : 2,
         // Node 0 was cut off and still believes in an older leader.
         term: nodeId === 1 ? 3 : 2,
         leaderId: nodeId === 1 ? 1 : 0,
@@ -265,6 +266,7 @@ describe('AdminClient', () => {
             up: true,
             recovery: 'log-unverified',
             installedBytes: 5,
+            missingArchiveFiles: 2,
           }),
           {
             id: 1,

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { finding } from '@raftmq/protocol';
+import { EMPTY_REPORT, finding } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { diagnose } from './diagnosis.js';
 import { type ReplicaResponse } from './every-replica.js';
@@ -166,4 +166,27 @@ test('a join that may only wait for a broker group that is down follows from tha
 test('the cluster is not down while one broker group has a leader', () => {
   const other = { ...replica(0, {}), brokerGroup: 'b' };
   expect(diagnose([[down(0)], [other]])).toMatchObject({ verdict: 'failing', isDown: false });
+});
+
+test.each([
+  ['disk-slow', 0, /^restart or replace/],
+  ['log-damaged', 0, /^restart the replica with its data, .* damaged log entries$/],
+  ['archive-missing', 0, /^restart the replica with its data, .* archive files/],
+  ['archive-damaged', 0, /^restart the replica with its data, .* archive files/],
+  ['disk-slow', 2, /^restart the replica with its data, .* archive files/],
+])('the remedy for a down replica, beside %s and %i missing files', (code, count, remedy) => {
+  const findings = [{ code, failing: false, what: 'w', remedy: 'r', parameters: {} }];
+  const reports = [{ ...EMPTY_REPORT, nodeId: 0, leaderId: 0, missingArchiveFiles: count }];
+  const down = { ...replica(1, {}), status: null, response: null };
+  const found = diagnose([[replica(0, { findings, reports }), down]]).findings;
+  expect(found.find((one) => one.code === 'replica-down')!.remedy).toMatch(remedy);
+});
+
+test.each([0, 2])('without a leader, the remedy beside %i missing files', (missingArchiveFiles) => {
+  const log = { lastIndex: 5, lastTerm: 1, stateIndex: 5, recovery: 'none', voters: [0, 1, 2] };
+  const reports = [{ ...EMPTY_REPORT, ...log, nodeId: 0, missingArchiveFiles }];
+  const down = [1, 2].map((id) => ({ ...replica(id, {}), status: null, response: null }));
+  const [found] = diagnose([[replica(0, { reports }), ...down]]).findings;
+  expect(found).toMatchObject({ code: 'group-down', parameters: { verdict: 'wait' } });
+  expect(found!.remedy.includes('Keep the data')).toBe(missingArchiveFiles > 0);
 });

@@ -191,6 +191,11 @@ function ofLeaderless(replicas: Replicas): HealthFinding | null {
     );
   const { verdict = 'unknown', memberIds = [], recovery = null, reason = '' } = assessment ?? {};
   const responding = replicas.filter(isRunning).length;
+  const lack = verdict === 'wait' ? lackOf(replicas) : null;
+  const caution =
+    lack === null
+      ? ''
+      : `. Keep the data of a replica that is down: it may have the only intact copy of ${lack}`;
   const parameters = {
     responding,
     replicas: replicas.length,
@@ -203,7 +208,7 @@ function ofLeaderless(replicas: Replicas): HealthFinding | null {
     'group-down',
     parameters,
     `the broker group has no leader and accepts no messages; ${responding} of ${replicas.length} replicas respond${reason && `, and ${reason}`}`,
-    assessment?.remedy ?? remedyWithoutReports(replicas),
+    (assessment?.remedy ?? remedyWithoutReports(replicas)) + caution,
     true,
   );
 }
@@ -219,13 +224,29 @@ function remedyWithoutReports(replicas: Replicas): string {
   return `${start}, or run "raftmq cluster forget ${replicas[0]!.brokerGroup}" if it is permanently lost`;
 }
 
+/** What the replicas that run lack, and may only get from one that is down; null if nothing. */
+function lackOf(replicas: Replicas): string | null {
+  const responses = replicas.flatMap(({ response }) => response ?? []);
+  const has = (...codes: readonly string[]): boolean =>
+    responses.some(({ findings }) => findings.some(({ code }) => codes.includes(code)));
+  if (has('log-damaged', 'log-lost')) return 'damaged log entries';
+  const lacksFiles =
+    has('archive-missing', 'archive-damaged') ||
+    responses.some(({ reports }) => reports.some((one) => one.missingArchiveFiles > 0));
+  return lacksFiles ? 'archive files that a running replica lacks' : null;
+}
+
+function remedyForDown(replicas: Replicas): string {
+  const lack = lackOf(replicas);
+  return lack === null
+    ? 'restart or replace the replica, and do not stop another one until then'
+    : `restart the replica with its data, because it may have the only intact copy of ${lack}`;
+}
+
 function* ofGroup(replicas: Replicas): Iterable<Finding> {
   if (replicas.length === 0) return;
   const { brokerGroup } = replicas[0]!;
   const whole = { brokerGroup, nodeIds: [] };
-  const damage = replicas
-    .flatMap(({ response }) => response?.findings ?? [])
-    .find(({ code }) => code === 'log-damaged' || code === 'log-lost');
   const leaderless = ofLeaderless(replicas);
   if (leaderless !== null) yield { ...whole, ...leaderless };
   for (const replica of replicas) {
@@ -271,9 +292,7 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
             'replica-down',
             { address },
             `the replica does not respond at ${address}`,
-            damage === undefined
-              ? 'restart or replace the replica, and do not stop another one until then'
-              : 'restart the replica with its data, because it may have the only intact copy of damaged log entries',
+            remedyForDown(replicas),
           ),
         }
       : {

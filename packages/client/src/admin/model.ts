@@ -198,6 +198,8 @@ export interface RaftReplicaStatus {
   readonly heldAddress?: string;
   /** Set while the replica installs a snapshot: the bytes received so far. */
   readonly installedBytes?: number;
+  /** Set while the replica cannot serve some older messages: the archive files that it lacks. */
+  readonly missingArchiveFiles?: number;
 }
 
 /** The Raft status of one broker group. */

@@ -154,6 +154,7 @@ function replicaStatus(
     };
   }
   const { role, lastIndex, commitIndex, appliedIndex, digest, installedBytes } = response;
+  const { missingArchiveFiles } = response;
   const recovery = ['', 'none'].includes(response.recovery)
     ? leader?.recovering.find(({ nodeId }) => nodeId === id)?.recovery
     : response.recovery;
@@ -167,5 +168,6 @@ function replicaStatus(
     digest,
     ...(recovery === undefined ? {} : { recovery }),
     ...(installedBytes === 0 ? {} : { installedBytes }),
+    ...(missingArchiveFiles > 0 && { missingArchiveFiles }),
   };
 }

@@ -1049,6 +1049,7 @@ export declare namespace adminProto {
     /** From the leader: the replicas whose recovery has not ended as far as it knows. */ readonly recovering: readonly ReplicaRecovery[];
     /** The floating IP address, if this replica holds it. Otherwise empty. */ readonly heldAddress: string;
     /** Absent if the broker group has no witness. */ readonly witness: WitnessStatus | null;
+    /** The number of archive files that it lacks, or has only in damaged form. */ readonly missingArchiveFiles: number;
   }
   interface ReadRecordsRequest {
     readonly topic: string;

@@ -76,7 +76,11 @@ beforeEach(async () => {
       raft: () => '',
     },
     stopCheck: { state: 'running' },
-    archiveSync: { condition: '', copies: { checkTarget: (target: number | null) => target } },
+    archiveSync: {
+      condition: '',
+      missingOrDamaged: () => 3,
+      copies: { checkTarget: (target: number | null) => target },
+    },
     faults: { condition: '' },
     isDiskHanging: () => false,
     floating: { held: '' },
@@ -343,6 +347,7 @@ describe('Raft', () => {
       appliedIndex: 7,
       digest: 'abc',
       installedBytes: 1,
+      missingArchiveFiles: 3,
       voters: [0, 1, 2],
       replicas: [{ nodeId: 0, grpcAddress: '10.0.0.1:8081' }],
     });

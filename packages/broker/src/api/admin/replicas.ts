@@ -134,6 +134,7 @@ async function raftStatus(
       raftAddress: addresses.raft(nodeId),
     })),
     storageCondition: faults.condition || archiveSync.condition,
+    missingArchiveFiles: archiveSync.missingOrDamaged(),
     isDiskHanging: services.isDiskHanging(),
     heldAddress: services.floating.held,
     stopState: stopCheck.state,

@@ -734,8 +734,8 @@ const REMEDIES: Texts = {
     '请启动已停止的副本和见证节点。',
   ],
   'replica-down': [
-    'Restart the replica, and do not stop another one until then. Replace it only if no other replica has damaged log entries.',
-    '请重启该副本，在此之前不要停止其他副本。仅当其他副本没有损坏的日志条目时，才可替换它。',
+    'Restart the replica with its data, and do not stop another one until then. If another replica has damaged log entries or lacks archive files, this one may have the only copy. Replace it only otherwise.',
+    '请保留数据并重启该副本，在此之前不要停止其他副本。如果其他副本有损坏的日志条目或缺少归档文件，该副本可能持有唯一的一份数据。只有不存在这些情况时，才可替换它。',
   ],
   'replica-refuses': [
     'Correct the credentials or the TLS options. If the replica does not have your user yet, run "raftmq doctor --cluster-secret-file FILE".',
