@@ -30,6 +30,7 @@ test('one copy is reported and protected, and an outdated replica does not lead'
   expect(await doctorAt(cluster, leader)).toContain(`only replica ${leader.id} has the newest`);
   expect(await leader.metric('raftmq_raft_sole_copy')).toBe(1);
   for (const node of [leader, witness]) expect((await node.get('/stopz')).status).toBe(503);
+  expect(await cluster.transcript('raft may-stop broker-a 2')).toMatch(/^[12] .*a witness.*stopz/s);
   expect(await cluster.transcript('raft remove broker-a 2')).toContain('start the other replica');
 
   await leader.stop();

@@ -266,14 +266,23 @@ export class ReplicasApi {
   /**
    * Checks whether the broker group keeps its quorum if this replica stops now.
    * @returns null if the replica may stop; otherwise the reason
-   * @throws MqError `BAD_REQUEST` if the replica is unknown, or `HA_NOT_AVAILABLE` if it does not
-   * respond
+   * @throws MqError `BAD_REQUEST` if the replica is unknown or is a witness, or `HA_NOT_AVAILABLE` if
+   * it does not respond
    */
   async checkStop({ brokerGroup, nodeId }: CheckStopOptions): Promise<string | null> {
     const { replicas } = await this.#calls.brokerGroup(brokerGroup);
     const name = `replica ${nodeId} of ${brokerGroup}`;
     const replica = replicas.find((one) => one.nodeId === nodeId);
     if (replica === undefined) {
+      const addresses = replicas.map((one) => one.grpcAddress);
+      const { witness } = await this.#calls.unary(addresses, 'GetRaftStatus', {
+        withoutDigest: true,
+      });
+      if (witness?.id === nodeId)
+        throw new MqError(
+          'BAD_REQUEST',
+          `member ${nodeId} of ${brokerGroup} is a witness, which this check does not cover: stop it only if /stopz on its metrics port (5556 by default) responds with 200`,
+        );
       const known = replicas.map((one) => one.nodeId).join(', ');
       throw new MqError('BAD_REQUEST', `${name} is not running; known are ${known}`);
     }
