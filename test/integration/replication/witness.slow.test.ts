@@ -89,7 +89,9 @@ test('a sole copy that returns with its witness after a recovery does not lead a
   const [cluster, sole, follower] = await soleCopy();
   await cluster.witness().stop('SIGKILL');
   await follower.start();
-  await recoverAsAdvised(cluster, 'wait');
+  expect(await recoverAsAdvised(cluster, 'wait')).toMatch(
+    /replace member \d: .*GRPC_PORT.*\n.*replace witness 2: .*init witness.*RAFT_PORT@witness/,
+  );
   await sendThrough(cluster, follower, ['new']);
   await cluster.witness().start();
   expect(await (await sole.start()).exited()).toBe(1);

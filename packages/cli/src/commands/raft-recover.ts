@@ -56,7 +56,7 @@ export const raftRecoverCommand: Command = {
         .recover({ brokerGroup, recovery, onProgress })
         .catch(explainRefusal);
       if (isJson) printJson(output, { ...outcome, recovery, recovered: true });
-      print(['', ...outcomeLines(outcome, recovery)]);
+      print(['', ...outcomeLines(outcome, recovery, plan.reports)]);
       return outcome.verdict === 'led' ? 0 : 1;
     });
   },
@@ -125,7 +125,11 @@ function flawsOf(report: MemberReport): string[] {
 }
 
 /** The state after a recovery, or of a broker group that needs none, and how to restore its redundancy. */
-function outcomeLines(outcome: RecoveryAssessment, recovery: Recovery | null): string[] {
+function outcomeLines(
+  outcome: RecoveryAssessment,
+  recovery: Recovery | null,
+  before: readonly MemberReport[] = [],
+): string[] {
   const { brokerGroup, verdict, memberIds, reason, remedy, reports } = outcome;
   if (verdict !== 'led')
     return [
@@ -134,6 +138,8 @@ function outcomeLines(outcome: RecoveryAssessment, recovery: Recovery | null): s
   const leaderId = memberIds[0]!;
   const { learners = [], slaveId = -1 } = reports.find(({ nodeId }) => nodeId === leaderId) ?? {};
   const { excludedIds = [] } = recovery ?? {};
+  const witnessId = excludedIds.find((id) => before.some((one) => one.witnessId === id));
+  const replicaIds = excludedIds.filter((id) => id !== witnessId);
   const lines = [
     recovery === null
       ? `${brokerGroup} has a leader, replica ${leaderId}: there is nothing to recover.`
@@ -143,8 +149,10 @@ function outcomeLines(outcome: RecoveryAssessment, recovery: Recovery | null): s
     recovery !== null &&
       slaveId >= 0 &&
       `To restore redundancy, keep replica ${slaveId} running, or start it.`,
-    excludedIds.length > 0 &&
-      `To restore redundancy, replace ${membersText(excludedIds)}: start each new member with an empty data directory and an unused nodeId (a replica also with --join true), and run "raftmq raft add ${brokerGroup} ID@HOST:RAFT_PORT@HOST:GRPC_PORT". With the Helm chart, run "helm upgrade" instead.`,
+    replicaIds.length > 0 &&
+      `To restore redundancy, replace ${membersText(replicaIds)}: start each new replica with an empty data directory, an unused nodeId and --join true, and run "raftmq raft add ${brokerGroup} ID@HOST:RAFT_PORT@HOST:GRPC_PORT". With the Helm chart, run "helm upgrade" instead.`,
+    witnessId !== undefined &&
+      `When two replicas run, replace witness ${witnessId}: run "raftmq init witness" with an unused --node-id, start the witness as it says, with an empty data directory, and run "raftmq raft add ${brokerGroup} ID@HOST:RAFT_PORT@witness". With the Helm chart, run "helm upgrade" instead.`,
     recovery?.isLossless === false &&
       `Have your producers send the messages again that were acknowledged after ${timeText(recovery.lastStoredAtMs)}.`,
   ];
