@@ -97,3 +97,12 @@ test('an overload behind a slow follower is not blamed on the leader', () => {
   const [overload] = findings({ ...healthy, isOverloaded: true, raft: withSlowFollower('disk') });
   expect(overload!.remedy).toContain('the disk of replica 1');
 });
+
+test.each(['disk', 'network'] as const)(
+  'a slow %s does not imply that sends stop waiting',
+  (cause) => {
+    const [found] = findings({ ...healthy, raft: withSlowFollower(cause) });
+    expect(found!.what).toContain('replica 1 does not keep up');
+    expect(found!.what + found!.remedy).not.toMatch(/wait|counts again/);
+  },
+);

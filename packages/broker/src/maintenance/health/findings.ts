@@ -292,14 +292,14 @@ function ofSlowFollower({ id: nodeId, cause }: SlowFollower): HealthFinding {
     return finding(
       'follower-disk-slow',
       { nodeId },
-      `replica ${nodeId} is too slow for sends to wait for it: it receives entries, but its disk stores them late`,
-      `repair or replace the disk of replica ${nodeId}; it counts again when it keeps up`,
+      `replica ${nodeId} does not keep up with its leader: it receives entries, but its disk stores them late`,
+      `repair or replace the disk of replica ${nodeId}`,
     );
   return finding(
     'follower-network-slow',
     { nodeId },
-    `replica ${nodeId} is too slow for sends to wait for it: entries reach it late`,
-    `check the bandwidth and the packet loss of the network of replica ${nodeId}, and its CPU; it counts again when it keeps up`,
+    `replica ${nodeId} does not keep up with its leader: entries reach it late`,
+    `check the bandwidth and the packet loss of the network of replica ${nodeId}, and its CPU`,
   );
 }
 

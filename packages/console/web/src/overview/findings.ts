@@ -282,12 +282,12 @@ const PROBLEMS: Texts = {
     '按当前的成员和配置，成员 {{members}} 一旦故障，发送将中断，或可能丢失已确认的消息。',
   ],
   'follower-disk-slow': [
-    'Replica {{nodeId}} is too slow for sends to wait for it: its disk stores entries late.',
-    '副本 {{nodeId}} 过慢，发送无法等待它：其磁盘写入日志条目不及时。',
+    'Replica {{nodeId}} does not keep up with its leader: its disk stores entries late.',
+    '副本 {{nodeId}} 跟不上 Leader：其磁盘写入日志条目不及时。',
   ],
   'follower-network-slow': [
-    'Replica {{nodeId}} is too slow for sends to wait for it: entries reach it late.',
-    '副本 {{nodeId}} 过慢，发送无法等待它：日志条目未能及时到达。',
+    'Replica {{nodeId}} does not keep up with its leader: entries reach it late.',
+    '副本 {{nodeId}} 跟不上 Leader：日志条目未能及时到达。',
   ],
   'leader-network-poor': [
     'The responses of both replica {{nodeId}} and the witness are late. The network of the leader probably loses packets.',
@@ -657,12 +657,12 @@ const REMEDIES: Texts = {
     '如果该 Broker 组必须能承受任意单点故障，请使用三个副本，并将 brokerRole 设为 SYNC_DOUBLE_WRITE。',
   ],
   'follower-disk-slow': [
-    'Repair or replace the disk of replica {{nodeId}}. It counts again when it keeps up.',
-    '请修复或更换副本 {{nodeId}} 的磁盘。它跟上之后会重新计入。',
+    'Repair or replace the disk of replica {{nodeId}}.',
+    '请修复或更换副本 {{nodeId}} 的磁盘。',
   ],
   'follower-network-slow': [
-    'Check the bandwidth, the packet loss and the CPU of replica {{nodeId}}. It counts again when it keeps up.',
-    '请检查副本 {{nodeId}} 的带宽、丢包和 CPU。它跟上之后会重新计入。',
+    'Check the bandwidth, the packet loss and the CPU of replica {{nodeId}}.',
+    '请检查副本 {{nodeId}} 的带宽、丢包和 CPU。',
   ],
   'leader-network-poor': [
     'Check the network of the leader, and then that of the other two members.',
