@@ -153,6 +153,14 @@ describe('a cluster with the files of "raftmq init"', () => {
     await waitFor(async () => (await refusalOf('w', own, 2)) === '', 'its own handshake passes');
   });
 
+  test('a new key beside a certificate still gets a command with TLS options', async () => {
+    const out = temporaryDirectory();
+    const line = `init witness --broker-group broker-a --cluster-secret-file ${cluster.secretFile} --out ${out}`;
+    expect((await raftmqInProcess(line.split(' '))).stdout).not.toContain('--tls');
+    writeFileSync(join(out, 'witness-tls.crt'), readFileSync(tlsOf('w').certificateFile));
+    expect((await raftmqInProcess(line.split(' '))).stdout).toContain('--tls-mode enforcing');
+  });
+
   test('the certificate of a witness does not start a broker, or another witness', async () => {
     const broker = await cluster.createBroker(5);
     await expect(broker.start(settingsOf('w'))).rejects.toThrow('belongs to a witness');

@@ -49,12 +49,13 @@ export const initWitnessCommand: Command = {
     const nodeId = options.integer('node-id', 0, NODE_ID_MAX);
     const secretFile = options.required('cluster-secret-file');
     const secret = new ClusterSecret(secretFile, read(options, 'cluster-secret-file'));
-    const hasTls = ['ca-cert', 'ca-key', 'alt-name', 'days'].some((name) => options.isGiven(name));
+    const issues = ['ca-cert', 'ca-key', 'alt-name', 'days'].some((name) => options.isGiven(name));
     const files = {
       [WITNESS_FILES.key]: WitnessKey.derive(secret, { cluster, brokerGroup, nodeId }).text,
-      ...(hasTls && (await tlsFiles(options, brokerGroup))),
+      ...(issues && (await tlsFiles(options, brokerGroup))),
     };
     writeFiles(directory, files, 'replace');
+    const hasTls = existsSync(join(directory, WITNESS_FILES.certificate));
     const command = [
       `raftmq witness --cluster ${cluster} --broker-group ${brokerGroup} --node-id ${nodeId}`,
       `--data-dir /var/lib/raftmq-witness --witness-key-file ${WITNESS_FILES.key}`,
