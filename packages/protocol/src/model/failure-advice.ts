@@ -3,6 +3,8 @@ import { type Defect, type FailureRisk } from './failure-risks.js';
 import { finding, type HealthFinding } from './findings.js';
 import { membersText } from './recovery-advice.js';
 
+const CHECK_LINK =
+  'check the firewall and the network path between their Raft ports, in both directions';
 const WAIT = 'wait until it has caught up';
 
 /** What each defect is, and what to do. */
@@ -16,10 +18,8 @@ const DEFECTS: Readonly<Record<Defect['kind'], readonly [problem: string, remedy
   'disk-full': ['has a full disk', 'free space on that disk, or enlarge it'],
   outdated: ['lacks the newest messages', WAIT],
   'archive-missing': ['lacks archive files', WAIT],
-  link: [
-    'do not reach each other in time',
-    'check the firewall and the network path between their Raft ports, in both directions',
-  ],
+  'cut-off': ['and its leader do not reach each other in time', CHECK_LINK],
+  link: ['do not reach each other in time', CHECK_LINK],
 };
 
 const EFFECTS: readonly (readonly [text: string, applies: (risk: FailureRisk) => boolean])[] = [

@@ -21,6 +21,7 @@ export interface Defect {
     | 'behind'
     | 'disk-full'
     | 'outdated'
+    | 'cut-off'
     | 'archive-missing'
     | 'link';
   /** The member that has it; for a `link`, both ends. */
@@ -151,7 +152,11 @@ class Group {
     if (one.isInstalling || one.stateIndex < 0) return 'installing';
     if (one.isDamaged) return 'damaged';
     if (this.#soleId >= 0 && this.#soleId !== one.nodeId) return 'outdated';
-    return this.#view.stateIndex - one.stateIndex > this.#lagEntriesMax ? 'behind' : null;
+    // Its leader can make itself the sole copy at any moment.
+    const view = this.#view;
+    const follows = view.isWitnessVoter && view.nodeId === view.leaderId && one !== view;
+    if (follows && !areLinked(view, one)) return 'cut-off';
+    return view.stateIndex - one.stateIndex > this.#lagEntriesMax ? 'behind' : null;
   }
 
   #defectsWithout(failedId: number): Defect[] {
