@@ -461,7 +461,9 @@ fromEach(
     await waitFor(() => second.output.includes('raft recover'), 'the advice to recover');
     expect(await recover()).toMatch(/^0: .*is recovered/s);
     await lost.start();
-    expect(await lost.exited()).toBe(1);
+    // The old build knows no exclusion, and stops as a removed replica does.
+    expect(await lost.exited()).toBe(0);
+    expect(lost.output).toMatch(/was (removed|replaced)/);
     await restartAll([first, second], old);
     await expectStored('orders', ['before'], 'readers');
   },
