@@ -327,6 +327,30 @@ fromEach('$name: the stop check counts the members of the old build', async ({ c
 });
 
 fromEach(
+  '$name: a witness allows no stop beside replicas of the old build, and its advice works',
+  async ({ commit }) => {
+    const group = await cluster.createGroup('broker-a', { witness: true });
+    const witness = cluster.witness();
+    await restartAll(group, launchers.get(commit)!);
+    await restartAll([witness], next);
+    await cluster.createTopic('plain');
+    const refuses = async (): Promise<boolean> =>
+      (await witness.get('/stopz')).body.includes('runs an older version');
+    await waitFor(refuses, 'the witness names an old replica');
+
+    const doctor = (): Promise<string> => raftmq('doctor', '--endpoints', cluster.endpoints);
+    await waitFor(async () => (await doctor()).startsWith('0: '), 'doctor finds no problem');
+    await witness.stop();
+    await (await cluster.producer()).send({ topic: 'plain', body: 'without the witness' });
+
+    await (await witness.start()).ready();
+    await restartAll(group, next);
+    await waitFor(async () => (await witness.get('/stopz')).status === 200, 'the witness may stop');
+    await expectStored('plain', ['without the witness'], 'g');
+  },
+);
+
+fromEach(
   '$name: a witness votes with the cluster secret in a rolling upgrade, and then with its key',
   async ({ commit }) => {
     const launcher = launchers.get(commit)!;

@@ -10,6 +10,7 @@ const WAIT = 'wait until it has caught up';
 /** What each defect is, and what to do. */
 const DEFECTS: Readonly<Record<Defect['kind'], readonly [problem: string, remedy: string]>> = {
   silent: ['does not respond', 'start it, or check the network path to its Raft port'],
+  stopping: ['is stopping', 'wait until it runs again'],
   recovering: ['is recovering', WAIT],
   installing: ['is installing a snapshot', WAIT],
   damaged: ['has a damaged log', 'wait for the repair'],
@@ -63,17 +64,12 @@ export function riskFindings(risks: readonly FailureRisk[]): {
 /**
  * Why the member of this risk must not be stopped; null if it may. A planned stop loses no disk, and
  * a leader hands over first.
- * @param stoppingIds members that were left out of the reports, because they are about to stop
  */
-export function stopObstacleOf(
-  risk: FailureRisk | undefined,
-  stoppingIds: readonly number[] = [],
-): string | null {
+export function stopObstacleOf(risk: FailureRisk | undefined): string | null {
   if (risk === undefined || risk.outage === null) return null;
   const { outage, defects } = risk;
   const effect = outage === 'no-leader' ? 'there would be no leader' : 'sends would be refused';
-  if (defects.length > 0)
-    return `${effect} without it, because ${defectsText(defects, stoppingIds)}`;
+  if (defects.length > 0) return `${effect} without it, because ${defectsText(defects)}`;
   return outage === 'no-leader'
     ? `${effect} without it, because too few members would remain`
     : `${effect} without it, because minInSyncReplicas is 2: to accept one copy, run "raftmq config set minInSyncReplicas 1"`;
@@ -86,12 +82,9 @@ function effectsText(risks: readonly FailureRisk[]): string {
   }).join(', and ');
 }
 
-function defectsText(defects: readonly Defect[], stoppingIds: readonly number[] = []): string {
-  const textOf = ({ kind, nodeIds }: Defect): string => {
-    if (kind === 'link') return `members ${nodeIds.join(' and ')} ${DEFECTS.link[0]}`;
-    const problem = stoppingIds.includes(nodeIds[0]!) ? 'is stopping' : DEFECTS[kind][0];
-    return `${membersText(nodeIds)} ${problem}`;
-  };
+function defectsText(defects: readonly Defect[]): string {
+  const textOf = ({ kind, nodeIds }: Defect): string =>
+    `${kind === 'link' ? `members ${nodeIds.join(' and ')}` : membersText(nodeIds)} ${DEFECTS[kind][0]}`;
   return distinct(defects.map(textOf)).join(', and ');
 }
 

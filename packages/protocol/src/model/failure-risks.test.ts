@@ -138,3 +138,12 @@ test('a defect is a finding, and a design is a notice', () => {
 test('a planned stop of an asynchronous leader loses nothing', () => {
   expect(stopObstacleOf(risksOf({ ...THREE, acknowledgesEarly: true })[0])).toBeNull();
 });
+
+test('a member that is stopping counts as failed for the others, and not for itself', () => {
+  const stopping = { 1: { isStopping: true } };
+  expect(summaryOf(THREE, stopping)).toEqual([
+    '0 no-leader: stopping 1',
+    '2 no-leader: stopping 1',
+  ]);
+  expect(summaryOf({ ...WITNESS, copiesMin: 2 }, stopping)).toContain('1 sends-refused');
+});

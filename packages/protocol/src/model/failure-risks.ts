@@ -5,7 +5,8 @@
  *
  * Invariants, which the simulator's `failover` workload checks:
  * - If a member has no risk, the others elect a leader without it, and keep every acknowledged message.
- * - A member without a report, and a connection that no member has exercised, count as failed.
+ * - A member without a report, one that is stopping, and a connection that no member has exercised,
+ *   count as failed.
  */
 import { type MemberReport } from './member-report.js';
 import { electorsOf, membersOf, vouchesFor } from './recovery-plan.js';
@@ -14,6 +15,7 @@ import { electorsOf, membersOf, vouchesFor } from './recovery-plan.js';
 export interface Defect {
   readonly kind:
     | 'silent'
+    | 'stopping'
     | 'recovering'
     | 'installing'
     | 'damaged'
@@ -101,7 +103,10 @@ class Group {
 
   #outageOf(failedId: number, rest: readonly MemberReport[]): FailureRisk['outage'] {
     if (!this.#hasQuorum(rest, false)) return 'no-leader';
-    const copies = this.#running.filter((one) => !one.isWitness && this.#faultOf(one) === null);
+    // A replica that is stopping still holds its copy.
+    const copies = this.#running.filter(
+      (one) => !one.isWitness && this.#faultOf({ ...one, isStopping: false }) === null,
+    );
     const refusesNow = this.#view.isDiskFull || this.#view.copiesMin > copies.length;
     if (refusesNow) return null;
     // An election does not consider disk space.
@@ -146,6 +151,7 @@ class Group {
 
   /** Why a member cannot be relied on for an election or a commit; null if it can. */
   #faultOf(one: MemberReport): Defect['kind'] | null {
+    if (one.isStopping) return 'stopping';
     if (one.recovery !== 'none') return 'recovering';
     if (one.isDiskHanging) return 'disk-hanging';
     if (one.isWitness) return null;
@@ -154,7 +160,8 @@ class Group {
     if (this.#soleId >= 0 && this.#soleId !== one.nodeId) return 'outdated';
     // Its leader can make itself the sole copy at any moment.
     const view = this.#view;
-    const follows = view.isWitnessVoter && view.nodeId === view.leaderId && one !== view;
+    const follows =
+      view.isWitnessVoter && view.nodeId === view.leaderId && one.nodeId !== view.nodeId;
     if (follows && !areLinked(view, one)) return 'cut-off';
     return view.stateIndex - one.stateIndex > this.#lagEntriesMax ? 'behind' : null;
   }

@@ -160,17 +160,15 @@ export class StopCheck {
     const derived = [...new Set([...others.map(({ id }) => id), ...this.#options.olderIds()])]
       .filter((id) => !collected.some(({ nodeId }) => nodeId === id))
       .flatMap((id) => reportFromStatus(id, collected[0]!, own, others));
-    const stoppingIds = others.flatMap(({ id, other }) =>
-      other?.stopState === 'stopping' ? id : [],
-    );
-    const reports = [...collected, ...derived].filter(
-      ({ nodeId }) => !stoppingIds.includes(nodeId),
-    );
+    // A shared report can predate this replica's own announcement, whereas the status cannot.
+    const reports = [...collected, ...derived].map((report) => ({
+      ...report,
+      isStopping: others.some(
+        ({ id, other }) => id === report.nodeId && other?.stopState === 'stopping',
+      ),
+    }));
     const risks = failureRisks(reports, this.#options.maxLagEntries);
-    const reason = stopObstacleOf(
-      risks.find(({ nodeId }) => nodeId === own.id),
-      stoppingIds,
-    );
+    const reason = stopObstacleOf(risks.find(({ nodeId }) => nodeId === own.id));
     const isUnconfirmed = hasWitness
       ? !own.witness.isConnected
       : remaining.every(({ other }) => other === null);
