@@ -61,6 +61,16 @@ test('a file of which no part is left is noticed between two others', async () =
   expect(topic.absence).toContain(`from ${fromPosition} to ${endPosition}`);
 });
 
+test('messages that expired before they were archived are missing only if a file is', async () => {
+  f.append([0, 1].map(() => ({ topic: 'orders', queueId: 0 })));
+  f.topics.set('orders', { ...f.topics.get('orders')!, startOffsets: [3] });
+  await f.archive();
+  expect(await find(f.root)).toMatchObject({ missingCount: 0, deletedCount: 1 });
+
+  rmSync(f.path(files[1]!, 'data'));
+  expect(await find(`${f.root}/archive`)).toMatchObject({ missingCount: 2, deletedCount: 0 });
+});
+
 test('a topic is not reported as absent while files are missing', async () => {
   upload(files[0]!);
   f.append([{ topic: 'other', queueId: 0 }]);

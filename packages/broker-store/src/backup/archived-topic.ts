@@ -66,14 +66,14 @@ export class ArchivedTopic implements TopicSource {
   missingFiles: string[] = [];
   /** The log positions between the oldest archive file and the newest data that no file covers. */
   readonly missingRanges: PositionRange[] = [];
-  /** The messages that no file has, although their queues have earlier and later ones. */
-  missingCount = 0;
   /** The size of the files that each pass reads. */
   sizeBytes = 0;
   readonly #name: string;
   readonly #type: TopicType;
   readonly #indexed = new Set<string>();
-  /** The runs of offsets that {@link missingCount} counts, as `QUEUE FROM END`. */
+  /** The messages that no file has, although their queues have earlier and later ones. */
+  #absentCount = 0;
+  /** The runs of their offsets, as `QUEUE FROM END`. */
   readonly #gaps = new Set<string>();
   #parts: DataPart[] = [];
   #segments: StoredFile[] = [];
@@ -128,6 +128,19 @@ export class ArchivedTopic implements TopicSource {
     return `no location has a file for the log positions from ${range.fromPosition} to ${range.endPosition}, which may have had messages of the topic. Also name the other data directories of the broker group, and its folder in the bucket`;
   }
 
+  /** The messages between two others of their queue that a damaged or missing file may have had. */
+  get missingCount(): number {
+    return this.damagedFiles.size > 0 || this.absence !== '' ? this.#absentCount : 0;
+  }
+
+  /**
+   * The messages between two others of their queue that intact files omit. The archiver leaves out
+   * what has expired, and an older file can outlast that.
+   */
+  get deletedCount(): number {
+    return this.#absentCount - this.missingCount;
+  }
+
   isKnownGap(queueId: number, fromOffset: number, endOffset: number): boolean {
     return this.#gaps.has(`${queueId} ${fromOffset} ${endOffset}`);
   }
@@ -139,7 +152,7 @@ export class ArchivedTopic implements TopicSource {
   }
 
   get id(): string {
-    const facts = [this.#epoch, this.#fromPosition, this.missingCount, ...this.queues];
+    const facts = [this.#epoch, this.#fromPosition, this.#absentCount, ...this.queues];
     return createHash('sha256').update(JSON.stringify(facts)).digest('hex');
   }
 
@@ -230,7 +243,7 @@ export class ArchivedTopic implements TopicSource {
     const lastPositions = new Map<number, number>();
     this.queues.clear();
     this.#gaps.clear();
-    this.missingCount = 0;
+    this.#absentCount = 0;
     for await (const records of this.stored(progress))
       for (const record of records) {
         const queueId = storedQueueId(record);
@@ -243,7 +256,7 @@ export class ArchivedTopic implements TopicSource {
           return false;
         }
         if (offset > endOffset) this.#gaps.add(`${queueId} ${endOffset} ${offset}`);
-        this.missingCount += offset - endOffset;
+        this.#absentCount += offset - endOffset;
         this.queues.set(queueId, { startOffset, endOffset: offset + 1 });
         lastPositions.set(queueId, position);
       }

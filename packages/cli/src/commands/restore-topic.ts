@@ -93,6 +93,10 @@ async function restore(admin: AdminClient, context: CommandContext): Promise<num
   const givenUp = parts.reduce((total, part) => total + (part.topic.acceptedLossCount ?? 0), 0);
   if (givenUp > 0)
     output.note(`the backup lacks ${givenUp} messages that "raftmq raft accept-loss" had given up`);
+  if (archived !== null && archived.deletedCount > 0)
+    output.note(
+      `the files are intact, and omit ${archived.deletedCount} messages that had expired, or had been purged or given up with "raftmq raft accept-loss"`,
+    );
   if (config.queues > parts[0]!.topic.row.queues)
     output.note(`${name} has ${config.queues} queues, including those that were being removed`);
   if (archived !== null)
