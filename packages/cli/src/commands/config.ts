@@ -96,7 +96,7 @@ const change: Command['run'] = async ({ positionals, options, output }) => {
   });
   printChange(
     { options, output },
-    `${name} is now ${value ?? 'the startup value'} on every broker`,
+    `${name} is now ${value ?? 'the startup value'} for the cluster; each broker applies it as soon as it receives the change`,
     { name, value },
     warnings,
   );
