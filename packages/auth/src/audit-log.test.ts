@@ -145,3 +145,36 @@ test('a short name does not keep the header that it was cut from in memory', () 
   expect(heapBytes() - before).toBeLessThan(8_000_000);
   expect([...log.refusals.rows()]).toHaveLength(2_000);
 });
+
+test('a busy user displaces only its own changes, also across restarts', () => {
+  const restart = (): AuditLog => {
+    const log = open();
+    log.keepChangesIn(directory);
+    return log;
+  };
+  const flood = (log: AuditLog, count: number): void => {
+    for (let i = 0; i < count; i++)
+      log.changed({ ...admin, userName: 'busy' }, { resource: `Group:${i}` }, SUCCESS);
+  };
+  const first = restart();
+  first.changed(admin, { resource: 'Topic:orders' }, SUCCESS);
+  flood(first, 7_000);
+  const second = restart();
+  expect(second.events()).toEqual(first.events());
+  flood(second, 8_100);
+  const events = restart().events();
+  expect(events).toEqual(second.events());
+  expect(events).toHaveLength(5_000);
+  expect([events[0]!.resource, events.at(-1)!.resource]).toEqual(['Group:8099', 'Topic:orders']);
+});
+
+test('made-up names from one host displace no refusal of a user', () => {
+  const log = open();
+  refuse(log, 'shop', '10.0.0.1');
+  for (let i = 0; i < 5_100; i++) {
+    refuse(log, `made-up-${i}`, '10.0.0.1');
+    endInterval();
+  }
+  expect(log.events()).toHaveLength(5_000);
+  expect(log.events().at(-1)!.user).toBe('shop');
+});

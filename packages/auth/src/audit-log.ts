@@ -3,7 +3,8 @@
  *
  * Events go to the log output whatever the log level is, and optionally to a file. Recent events
  * stay in memory for the admin API; changes and refusals are kept apart, so that refusals cannot
- * displace changes. `GuardedServer` records changes, and the `Authorizer` refusals. See ADR 0040.
+ * displace changes, and a busy user displaces only its own. `GuardedServer` records changes, and the
+ * `Authorizer` refusals. See ADR 0040.
  */
 
 import { appendFileSync } from 'node:fs';
@@ -22,7 +23,9 @@ import { type Caller } from './caller.js';
 import { ChangeJournal } from './change-journal.js';
 import { sourceIpOf } from './evaluate.js';
 import { EventLimiter } from './event-limiter.js';
+import { FairTable } from './fair-table.js';
 import { BROKER_IDENTITY } from './identity.js';
+import { type Refusal } from './refusal.js';
 import { RefusalTable } from './refusal-table.js';
 
 /** The audit settings of brokers and NameServers. */
@@ -79,6 +82,16 @@ const LOG_INTERVAL_MS = 10_000;
 const STREAM_INTERVAL_MS = 600_000;
 const REFUSALS_PER_SOURCE_MAX = 10;
 const REPEATED_CHANGES_PER_SOURCE_MAX = 1_000;
+/** The refusals whose user is only a claim, so that they count for the client's host. */
+const UNVERIFIED_REASONS: ReadonlySet<string> = new Set<Refusal['reason']>([
+  'no_credentials',
+  'unknown_user',
+  'wrong_signature',
+  'throttled',
+  'disabled',
+  'not_ready',
+  'not_broker',
+]);
 
 export class AuditLog {
   readonly refusals = new RefusalTable();
@@ -86,7 +99,10 @@ export class AuditLog {
   readonly startedAtMs: number;
   readonly #options: AuditLogOptions;
   readonly #logger: Logger & { level?: string };
-  readonly #recent: Record<AuditEvent['kind'], AuditEvent[]> = { change: [], refusal: [] };
+  readonly #recent = {
+    change: new FairTable<number, AuditEvent>(RECENT_EVENTS_MAX),
+    refusal: new FairTable<number, AuditEvent>(RECENT_EVENTS_MAX),
+  };
   readonly #limiters: Readonly<
     Record<'refusal' | 'anonymous' | 'operation' | 'stream', EventLimiter>
   >;
@@ -129,9 +145,13 @@ export class AuditLog {
 
   /** Loads the changes from before the last restart, and stores further ones. Call it first. */
   keepChangesIn(directory: string): void {
-    this.#journal = new ChangeJournal(directory, RECENT_EVENTS_MAX);
-    this.#recent.change = this.#journal.load().slice(-RECENT_EVENTS_MAX);
-    this.#sequence = Math.max(this.#sequence, this.#recent.change.at(-1)?.sequence ?? 0);
+    this.#journal = new ChangeJournal(directory, RECENT_EVENTS_MAX, () =>
+      this.#recent.change.rows(),
+    );
+    for (const event of this.#journal.load()) {
+      this.#remember(event);
+      this.#sequence = Math.max(this.#sequence, event.sequence);
+    }
   }
 
   changed(caller: Caller, { resource, details = {}, repeats }: Change, outcome: Outcome): void {
@@ -206,7 +226,7 @@ export class AuditLog {
   /** The recent events, newest first. */
   events(): readonly AuditEvent[] {
     const { change, refusal } = this.#recent;
-    return [...change, ...refusal].sort((a, b) => b.sequence - a.sequence);
+    return [...change.rows(), ...refusal.rows()].sort((a, b) => b.sequence - a.sequence);
   }
 
   /** Writes the repetitions that are only counted so far. */
@@ -239,14 +259,21 @@ export class AuditLog {
     ];
   }
 
+  #remember(event: AuditEvent): void {
+    const { kind, user, address, details, sequence } = event;
+    const isClaimed = kind === 'refusal' && UNVERIFIED_REASONS.has(details['reason'] ?? '');
+    // No user name contains a space.
+    const source = isClaimed ? `host ${sourceIpOf(address)}` : user;
+    this.#recent[kind].open(source, sequence, () => event);
+  }
+
   #write(content: EventContent, count: number): void {
     const { clock, file, node } = this.#options;
     const timeMs = clock.wallMs();
     this.#sequence = Math.max(this.#sequence + 1, Math.floor(timeMs) * 1_000);
     const event = { timeMs, sequence: this.#sequence, ...content, count };
     const { kind, details, error, ...rest } = content;
-    const recent = this.#recent[kind];
-    if (recent.push(event) > RECENT_EVENTS_MAX) recent.shift();
+    this.#remember(event);
     this.#written[kind]++;
     const fields = { ...rest, ...(error === '' ? {} : { error }), details, count };
     if (kind === 'change') this.#logger.info(fields, 'administrative change');
