@@ -1,6 +1,6 @@
 /*
  * The process of the consumers. The first request connects them; each returns a report.
- * Every consumer has its own TLS connection, and signs its requests as the user of its group.
+ * Every consumer has its own TLS connection, and signs its requests as the same user.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect, createSecureContext } from 'node:tls';
@@ -29,7 +29,14 @@ import { MESSAGING, signedHeaders } from '../../harness/grpc-caller.js';
 import { credentialsOf } from '../../harness/index.js';
 import { pullFields } from '../../harness/remoting-client.js';
 import { call, named, TIMEOUT_MS } from '../../large-cluster.js';
-import { CONSUMED_QUEUES, CONSUMED_TOPIC, groupOf, POLLS_PER_CONSUMER, type Plan } from './plan.js';
+import {
+  CONSUMED_QUEUES,
+  CONSUMED_TOPIC,
+  CONSUMER_USER,
+  groupOf,
+  POLLS_PER_CONSUMER,
+  type Plan,
+} from './plan.js';
 
 const POLL_MS = 30_000;
 /** The intervals of the Java clients. */
@@ -67,7 +74,7 @@ const methods = loadService(MESSAGING);
 
 function grpcConsumer({ address, tls, clientId, group }: Identity): Consumer {
   const channel = new RpcChannel({ address, tls });
-  const signature = { ...signedHeaders(credentialsOf(group)), 'x-mq-language': 'JAVA' };
+  const signature = { ...signedHeaders(credentialsOf(CONSUMER_USER)), 'x-mq-language': 'JAVA' };
   const headers = { ...signature, 'x-mq-client-id': clientId };
   const topic = named(CONSUMED_TOPIC);
   const member = { group: named(group), clientType: clientType.SIMPLE_CONSUMER };
@@ -130,7 +137,7 @@ function grpcConsumer({ address, tls, clientId, group }: Identity): Consumer {
 function remotingConsumer({ address, tls, clientId, group }: Identity): Consumer {
   const link = new RemotingLink(address, { tls });
   const invoke = async (request: FrameContent, expectedCode: number): Promise<void> => {
-    const signed = signedRequest(request, credentialsOf(group));
+    const signed = signedRequest(request, credentialsOf(CONSUMER_USER));
     const { code, remark } = await link.invoke(signed, TIMEOUT_MS);
     if (code !== expectedCode) throw new Error(`request ${request.code} got ${code}: ${remark}`);
   };

@@ -1,6 +1,6 @@
 /*
  * Many consumers connect to the leader of three replicas at a constant rate, hold long polls, and
- * then all disconnect at once. They use TLS and access control.
+ * then all disconnect at once. They use TLS and access control, and are one user.
  *
  *   npm run soak -- many-clients [--protocol grpc|remoting] [--consumers 1000] [--group-size 100]
  *     [--sends-in-flight 0] [--ramp-seconds 20] [--hold-seconds 15] [--measure]
@@ -33,6 +33,7 @@ import { type Report } from './consumers.js';
 import {
   CONSUMED_QUEUES,
   CONSUMED_TOPIC,
+  CONSUMER_USER,
   groupOf,
   POLLS_PER_CONSUMER,
   SENT_TOPIC,
@@ -142,14 +143,14 @@ async function createTopicsAndUsers(cluster: Cluster): Promise<void> {
     name: SENT_TOPIC,
     acl: [{ resource: `Topic:${SENT_TOPIC}`, actions: ['Pub'] }],
   });
-  for (let index = 0; index < groups; index++) {
-    const name = groupOf(index);
-    const resources = [`Topic:${CONSUMED_TOPIC}`, `Group:${name}`];
-    await cluster.addUser({
-      name,
-      acl: resources.map((resource) => ({ resource, actions: ['Sub'] })),
-    });
-  }
+  const resources = [
+    `Topic:${CONSUMED_TOPIC}`,
+    ...Array.from({ length: groups }, (_, index) => `Group:${groupOf(index)}`),
+  ];
+  await cluster.addUser({
+    name: CONSUMER_USER,
+    acl: resources.map((resource) => ({ resource, actions: ['Sub'] })),
+  });
 }
 
 async function run(

@@ -17,5 +17,8 @@ export interface Plan {
   readonly sendsInFlight: number;
 }
 
-/** The name of a consumer group, and of its user. */
+/** All consumers are one user, so that they must fit into one share. */
+export const CONSUMER_USER = 'consumers';
+
+/** The name of a consumer group. */
 export const groupOf = (index: number): string => `group-${index}`;
