@@ -185,6 +185,7 @@ export interface GrpcApiMethod {
 }
 
 const NO_PERMISSIONS: readonly Permission[] = [];
+const NO_BYTES = Buffer.alloc(0);
 const DATE_HEADER = 'x-mq-date-time';
 
 /** A gRPC call, or one message of its stream. */
@@ -273,6 +274,12 @@ export class GrpcAuthRequest extends CheckedRequest implements GrpcRequest {
   next(message: Buffer): void {
     this.#bytes = message;
     this.#permissions = null;
+  }
+
+  /** Keeps only the permissions of the last message, so that an idle stream does not hold its bytes. */
+  dropMessage(): void {
+    this.#permissions ??= NO_PERMISSIONS;
+    this.#bytes = NO_BYTES;
   }
 
   isSignedWith(password: string): boolean {

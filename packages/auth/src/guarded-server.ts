@@ -4,7 +4,13 @@
  * lost access, and keeps the requests of unauthenticated connections small.
  */
 
-import { assert, systemClock, type CancelSignal, type MqError } from '@raftmq/base';
+import {
+  assert,
+  systemClock,
+  type CancelSignal,
+  type MqError,
+  type SharedPool,
+} from '@raftmq/base';
 import {
   HEALTH_SERVICE,
   MethodMemory,
@@ -38,6 +44,7 @@ import { type RequiredPermissions } from './permission.js';
 import { isWatchedPoll, serveWatchedPoll } from './remoting-polls.js';
 import { auditedHandler, auditedMethod, type GrpcAudit } from './audited-requests.js';
 import { type ApiName, type Caller } from './caller.js';
+import { countedMethod, countedRequest } from './counted-calls.js';
 import { holdMisreadFailure } from './misread-failures.js';
 
 /** Describes a gRPC service to the authorizer. */
@@ -95,6 +102,7 @@ export class GuardedServer {
   readonly #server: RpcServer;
   readonly #authorizer: Authorizer;
   readonly #remoting: GuardedRemotingHandler;
+  readonly #calls: SharedPool | undefined;
   readonly #unaryHandlers = new Map<string, RawMethodOf<'unary'>['handler']>();
   /** For calls without valid credentials, whose bodies only a public method parses. */
   readonly #refusedMemory = new MethodMemory(16 * MIB, 64 * 1024);
@@ -103,10 +111,22 @@ export class GuardedServer {
 
   constructor(
     authorizer: Authorizer,
-    options: Omit<RpcServerOptions, 'remoting'> & { readonly remoting: GuardedRemotingHandler },
+    options: Omit<RpcServerOptions, 'remoting'> & {
+      readonly remoting: GuardedRemotingHandler;
+      /** The memory for the calls of Normal users. A server whose calls do not wait needs none. */
+      readonly calls?: SharedPool;
+    },
   ) {
     this.#authorizer = authorizer;
-    this.#remoting = auditedHandler(authorizer.audit, options.remoting);
+    const calls = (this.#calls = authorizer.isEnforced ? options.calls : undefined);
+    const audited = auditedHandler(authorizer.audit, options.remoting);
+    this.#remoting =
+      calls === undefined
+        ? audited
+        : (request, connection, caller, signal) =>
+            countedRequest(calls, request, caller, () =>
+              audited(request, connection, caller, signal),
+            );
     this.rpc = this.#server = new RpcServer({
       ...options,
       remoting: (request, connection) => {
@@ -172,12 +192,13 @@ export class GuardedServer {
     );
   }
 
-  #guarded(raw: RawMethod, api: GrpcApi, apiMethod: GrpcApiMethod): RawMethod {
+  #guarded(method: RawMethod, api: GrpcApi, apiMethod: GrpcApiMethod): RawMethod {
     const authorizer = this.#authorizer;
     const responseTo: Responder = (error, context) => {
       if (api.refusal === undefined) throw error;
       return api.refusal(error, context);
     };
+    const raw = this.#calls === undefined ? method : countedMethod(this.#calls, method, responseTo);
     const attach = (context: CallContext, request: Buffer | null): GrpcAuthRequest =>
       (context.caller = new GrpcAuthRequest(authorizer, apiMethod, context, request));
     const screen = authorizer.isEnforced ? this.#screen(apiMethod, responseTo) : undefined;
@@ -296,7 +317,12 @@ export class GuardedServer {
     if (stream.closed || !passes(true)) return null;
     return filterStream(
       stream,
-      (message) => (caller.next(message), passes(false)),
+      (message) => {
+        caller.next(message);
+        const hasPassed = passes(false);
+        caller.dropMessage();
+        return hasPassed;
+      },
       () => stop(),
     );
   }

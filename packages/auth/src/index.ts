@@ -27,6 +27,7 @@ export {
 } from './authorizer.js';
 export { callerOf, INTERNAL_CALLER, shareUserOf, type Caller } from './caller.js';
 export { evaluate, sourceIpOf } from './evaluate.js';
+export { callBytesOf, whileHeld } from './counted-calls.js';
 export { GuardedServer, type GrpcApi, type GuardedRemotingHandler } from './guarded-server.js';
 export {
   ANY_ORIGIN,

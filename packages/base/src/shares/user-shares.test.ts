@@ -4,7 +4,7 @@ import { UserShares, type ShareUser } from './user-shares.js';
 function tableOf(limit: number) {
   let used = 0;
   const shares = new UserShares({
-    name: 'rows',
+    name: 'topics',
     unit: 'rows',
     remedy: 'delete some',
     limit: () => limit,

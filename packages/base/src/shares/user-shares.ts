@@ -7,6 +7,7 @@
 import { MqError } from '../errors.js';
 import { counter, gauge, samplesBy } from '../observability/metric-kinds.js';
 import { type ProbedMetric } from '../observability/metrics.js';
+import { type ShareName } from './share-names.js';
 
 const RESERVED_FRACTION = 1 / 32;
 /** The part of the capacity available to a user that it must leave to other users. */
@@ -18,7 +19,7 @@ export type ShareUser = string | null;
 /** A table with a limit, which it enforces itself. */
 export interface SharedTable {
   /** The value of the metric label `table`. */
-  readonly name: string;
+  readonly name: ShareName;
   /** What the table counts, in the plural. */
   readonly unit: string;
   /** What a user at its share can do. */

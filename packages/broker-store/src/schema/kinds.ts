@@ -5,6 +5,7 @@
  * encodes or decodes its values.
  */
 
+import { type ShareName } from '@raftmq/base';
 import { BinaryReader, BinaryWriter } from './binary.js';
 
 /** The bytes of a value. */
@@ -40,6 +41,15 @@ export type Copies = Readonly<
   Record<'mirror' | 'backup' | 'export' | 'decommission', Verb | `${Verb}: ${string}`>
 >;
 
+/**
+ * What keeps one Normal user from filling a table:
+ * - the name of a share: each row counts in it, or belongs to one thing that does;
+ * - `cluster`: only brokers, and users with a permission on the cluster or its users, add rows;
+ * - `bounded`: the rows cannot crowd out those of others, for the reason that follows;
+ * - `none`: nothing but the quotas that follow. `docs/reference/quota-rules.md` must say so.
+ */
+export type Share = ShareName | 'cluster' | `bounded: ${string}` | `none: ${string}`;
+
 /** The parts of a key that can name the object to which the state belongs. */
 export type Owner = 'topic' | 'group' | 'brokerGroup';
 
@@ -50,6 +60,7 @@ export interface Kind<Path extends readonly string[] = readonly string[]> {
   /** The state ends with the deletion of any of these. */
   readonly owners: readonly (Path[number] & Owner)[];
   readonly copies: Copies;
+  readonly share: Share;
   readonly codec?: Codec<unknown>;
 }
 

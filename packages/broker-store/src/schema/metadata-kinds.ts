@@ -79,6 +79,7 @@ const KINDS = {
     owners: [],
     codec: clusterTopicCodec,
     copies: { ...DEFINITION, mirror: 'carries: without the permission' },
+    share: 'topics',
   }),
   retention: kind({
     description: 'The retention limits of a topic',
@@ -86,6 +87,7 @@ const KINDS = {
     owners: ['topic'],
     codec: topicLimitsCodec,
     copies: DEFINITION,
+    share: 'topics',
   }),
   'options/topic': kind({
     description: 'The other attributes of a topic',
@@ -93,6 +95,7 @@ const KINDS = {
     owners: ['topic'],
     codec: attributesCodec(topicOptions),
     copies: DEFINITION,
+    share: 'topics',
   }),
   group: kind({
     description: 'The order, retries and start position of a consumer group',
@@ -100,6 +103,7 @@ const KINDS = {
     owners: [],
     codec: clusterGroupCodec,
     copies: { ...DEFINITION, mirror: 'carries: without the start position' },
+    share: 'consumer_groups',
   }),
   'options/group': kind({
     description: 'The other attributes of a consumer group',
@@ -107,6 +111,7 @@ const KINDS = {
     owners: ['group'],
     codec: attributesCodec(groupOptions),
     copies: DEFINITION,
+    share: 'consumer_groups',
   }),
   mode: kind({
     description: 'How remoting push consumers read when the broker assigns their queues',
@@ -114,6 +119,7 @@ const KINDS = {
     owners: ['group', 'topic'],
     codec: wordCodec(['PULL', 'POP']),
     copies: SETTING,
+    share: 'consume_modes',
   }),
   'options/mode': kind({
     description: 'The attributes of that mode',
@@ -121,6 +127,7 @@ const KINDS = {
     owners: ['group', 'topic'],
     codec: attributesCodec(modeOptions),
     copies: SETTING,
+    share: 'consume_modes',
   }),
   start: kind({
     description: 'When a consumer group first read a topic',
@@ -128,6 +135,7 @@ const KINDS = {
     owners: ['group', 'topic'],
     codec: timeCodec,
     copies: { ...SETTING, mirror: 'omits: the group starts at the first message' },
+    share: 'none: the quotas on topics and consumer groups',
   }),
   lane: kind({
     description: 'The rule of a lane, which is a consumer group itself',
@@ -139,6 +147,7 @@ const KINDS = {
       mirror: 'names',
       export: 'carries: open lanes, and names a closing one',
     },
+    share: 'lanes',
   }),
   subscriptions: kind({
     description: 'What the members of a consumer group subscribe to. They can outlive their group.',
@@ -146,6 +155,7 @@ const KINDS = {
     owners: ['brokerGroup'],
     codec: subscriptionsCodec,
     copies: CLIENTS,
+    share: 'consumer_groups',
   }),
   cursors: kind({
     description: 'Where consumers read that must be corrected, also after a deletion. It expires.',
@@ -153,6 +163,7 @@ const KINDS = {
     owners: [],
     codec: cursorsCodec,
     copies: CLIENTS,
+    share: 'pull_cursors',
   }),
 
   user: kind({
@@ -161,6 +172,7 @@ const KINDS = {
     owners: [],
     codec: accountCodec,
     copies: ACCESS,
+    share: 'cluster',
   }),
   password: kind({
     description: 'The encrypted password of a user',
@@ -168,6 +180,7 @@ const KINDS = {
     owners: [],
     codec: passwordCodec,
     copies: SETTING,
+    share: 'cluster',
   }),
   acl: kind({
     description: 'One permission of a user',
@@ -175,6 +188,7 @@ const KINDS = {
     owners: [],
     codec: aclEntryCodec,
     copies: ACCESS,
+    share: 'cluster',
   }),
   'deleted-user': kind({
     description: 'Ends the earlier generations of a user, whose records the leader then removes',
@@ -182,6 +196,7 @@ const KINDS = {
     owners: [],
     codec: flagCodec,
     copies: CLUSTER,
+    share: 'cluster',
   }),
   quota: kind({
     description: 'The limits of a name, which need not exist',
@@ -189,6 +204,7 @@ const KINDS = {
     owners: [],
     codec: quotaCodec,
     copies: ACCESS,
+    share: 'cluster',
   }),
   'creator/topic': kind({
     description: 'The user whose quota counts a topic',
@@ -196,6 +212,7 @@ const KINDS = {
     owners: ['topic'],
     codec: creatorCodec,
     copies: SETTING,
+    share: 'topics',
   }),
   'creator/group': kind({
     description: 'The user whose quota counts a consumer group',
@@ -203,6 +220,7 @@ const KINDS = {
     owners: ['group'],
     codec: creatorCodec,
     copies: SETTING,
+    share: 'consumer_groups',
   }),
   setting: kind({
     description: 'A live setting of all brokers',
@@ -210,6 +228,7 @@ const KINDS = {
     owners: [],
     codec: textCodec,
     copies: SETTING,
+    share: 'cluster',
   }),
 
   'migration/cluster': kind({
@@ -218,6 +237,7 @@ const KINDS = {
     owners: [],
     codec: jsonCodec<ClusterMigration>(),
     copies: CLUSTER,
+    share: 'cluster',
   }),
   'migration/lease': kind({
     description: 'The command that runs a step of that migration',
@@ -225,6 +245,7 @@ const KINDS = {
     owners: [],
     codec: jsonCodec<MigrationLease>(),
     copies: CLUSTER,
+    share: 'cluster',
   }),
   'migration/topic': kind({
     description: 'The progress of one topic in that migration',
@@ -232,6 +253,7 @@ const KINDS = {
     owners: ['topic'],
     codec: jsonCodec<TopicMigration>(),
     copies: CLUSTER,
+    share: 'topics',
   }),
 
   broker: kind({
@@ -240,6 +262,7 @@ const KINDS = {
     owners: [],
     codec: replicasCodec,
     copies: CLUSTER,
+    share: 'cluster',
   }),
   // The next four outlive `broker`, because a broker group that has left or was forgotten can return.
   'broker-state': kind({
@@ -248,6 +271,7 @@ const KINDS = {
     owners: [],
     codec: brokerGroupStateCodec,
     copies: CLUSTER,
+    share: 'cluster',
   }),
   'broker-goal': kind({
     description: 'The state to which an unfinished join or decommission takes a broker group',
@@ -255,6 +279,7 @@ const KINDS = {
     owners: [],
     codec: brokerGroupStateCodec,
     copies: CLUSTER,
+    share: 'cluster',
   }),
   drained: kind({
     description: 'Whether routes show a broker group as read-only',
@@ -262,6 +287,7 @@ const KINDS = {
     owners: [],
     codec: flagCodec,
     copies: CLUSTER,
+    share: 'cluster',
   }),
   'replica-retention': kind({
     description: 'The retention settings with which a replica was started',
@@ -269,6 +295,7 @@ const KINDS = {
     owners: [],
     codec: replicaRetentionCodec,
     copies: CLUSTER,
+    share: 'cluster',
   }),
   placement: kind({
     description: 'The broker groups that own the message groups of a topic',
@@ -277,6 +304,7 @@ const KINDS = {
     namesTopicDeletion: true,
     codec: placementCodec,
     copies: CLUSTER,
+    share: 'topics',
   }),
   fences: kind({
     description: 'The offsets at which a broker group gave up message groups',
@@ -285,6 +313,7 @@ const KINDS = {
     namesTopicDeletion: true,
     codec: fencesCodec,
     copies: CLUSTER,
+    share: 'topics',
   }),
   finished: kind({
     description: 'The last of those fences that a consumer group has reached',
@@ -293,6 +322,7 @@ const KINDS = {
     namesTopicDeletion: true,
     codec: finishedCodec,
     copies: CLUSTER,
+    share: 'none: the quotas on topics and consumer groups',
   }),
 
   clock: kind({
@@ -301,6 +331,7 @@ const KINDS = {
     owners: [],
     codec: flagCodec,
     copies: CLUSTER,
+    share: 'cluster',
   }),
   deleted: kind({
     description: 'A second tombstone of a topic, which no concurrent update replaces',
@@ -308,6 +339,7 @@ const KINDS = {
     owners: [],
     codec: flagCodec,
     copies: CLUSTER,
+    share: 'bounded: the oldest tombstones are discarded',
   }),
   'deleting/topic': kind({
     description: "When RocketMQ's tools asked a broker group to delete a topic",
@@ -315,6 +347,7 @@ const KINDS = {
     owners: ['topic'],
     codec: decimalTimeCodec,
     copies: CLUSTER,
+    share: 'topics',
   }),
   'deleting/group': kind({
     description: 'The same for the offsets of a consumer group, which outlive the group',
@@ -322,6 +355,7 @@ const KINDS = {
     owners: [],
     codec: decimalTimeCodec,
     copies: CLUSTER,
+    share: 'none: the write budget',
   }),
 } satisfies Record<string, MetadataKindOptions>;
 

@@ -44,6 +44,7 @@ const single = (description: string): Kind<readonly []> => ({
   path: [],
   owners: [],
   copies: OWN,
+  share: 'cluster',
 });
 
 const KINDS = {
@@ -53,6 +54,7 @@ const KINDS = {
     owners: ['topic'],
     codec: topicRowCodec,
     copies: FOLLOWS_RECORD,
+    share: 'topics',
   }),
   group: kind({
     description: 'A consumer group',
@@ -60,6 +62,7 @@ const KINDS = {
     owners: ['group'],
     codec: groupRowCodec,
     copies: FOLLOWS_RECORD,
+    share: 'consumer_groups',
   }),
   metadata: kind({
     description: 'A metadata record, or its tombstone',
@@ -67,6 +70,7 @@ const KINDS = {
     owners: [],
     codec: metadataRowCodec,
     copies: FOLLOWS_RECORD,
+    share: 'bounded: see the kind of its record; the oldest tombstones are discarded',
   }),
   queue: kind({
     description: 'The messages of a queue',
@@ -74,66 +78,77 @@ const KINDS = {
     owners: ['topic'],
     codec: queueRowCodec,
     copies: { ...DATA, mirror: 'carries: and names a gap' },
+    share: 'topics',
   }),
   delivery: kind({
     description: 'The offset and the leases of a consumer group in a queue',
     path: ['group', 'topic', 'queueId'],
     owners: ['group', 'topic'],
     copies: { ...DATA, mirror: 'carries: the offset' },
+    share: 'none: the quotas on topics and consumer groups',
   }),
   counted: kind({
     description: 'How far the deleted messages of a topic are counted',
     path: ['topic'],
     owners: ['topic'],
     copies: OWN,
+    share: 'topics',
   }),
   unread: kind({
     description: 'The number of messages that were deleted before a consumer group read them',
     path: ['group'],
     owners: ['group'],
     copies: OWN,
+    share: 'consumer_groups',
   }),
   retained: kind({
     description: 'The offsets of a deleted consumer group',
     path: ['group'],
     owners: [],
     copies: HISTORY,
+    share: 'retained_offsets',
   }),
   lane: kind({
     description: 'A lane, or the remnant of a closed one',
     path: ['group'],
     owners: ['group'],
     copies: { ...UNMIRRORED, decommission: 'waits: for the backlog of an open lane' },
+    share: 'lane_bytes',
   }),
   'lite-parent': kind({
     description: 'The next ID for a lite topic',
     path: ['topic'],
     owners: ['topic'],
     copies: UNMIRRORED,
+    share: 'topics',
   }),
   'lite-topic': kind({
     description: 'A lite topic',
     path: ['topic', 'id', 'queueId'],
     owners: ['topic'],
     copies: UNMIRRORED,
+    share: 'lite_topics',
   }),
   'lite-client': kind({
     description: 'The lite topics that a client subscribes to',
     path: ['topic', 'group', 'clientId'],
     owners: ['topic', 'group'],
     copies: UNMIRRORED,
+    share: 'lite_subscriptions',
   }),
   half: kind({
     description: 'An open transaction. It is deleted with the topic of its message.',
     path: ['number'],
     owners: [],
     copies: UNMIRRORED,
+    share: 'open_transactions',
   }),
   cursor: kind({
     description: 'The progress of a copy into a topic',
     path: ['topic', 'id'],
     owners: ['topic'],
     copies: { ...OWN, decommission: 'omits' },
+    share: 'bounded: each topic has its own limit',
   }),
 
   'archive-file': kind({
@@ -142,12 +157,14 @@ const KINDS = {
     owners: [],
     codec: archiveFileCodec,
     copies: OWN,
+    share: 'none: the send rate and the retention',
   }),
   'archive-obsolete': kind({
     description: 'An object in S3 that can be deleted',
     path: ['location'],
     owners: [],
     copies: OWN,
+    share: 'none: the send rate and the retention',
   }),
   'archive/start': single('Where the catalog starts'),
   'archive/bucket': single('The folder in S3, and the current upload'),
@@ -176,24 +193,28 @@ export const COLD_ROWS = new Schema({
     path: ['dueMs', 'id'],
     owners: [],
     copies: { ...DATA, mirror: 'names: delayed messages, and carries retries' },
+    share: 'delayed_messages',
   }),
   half: kind({
     description: 'The message of an open transaction',
     path: ['number'],
     owners: [],
     copies: UNMIRRORED,
+    share: 'open_transactions',
   }),
   txn: kind({
     description: 'The decision of a past transaction. It expires.',
     path: ['messageDigest', 'topicDigest'],
     owners: [],
     copies: HISTORY,
+    share: 'bounded: the oldest decisions expire',
   }),
   'txn-age': kind({
     description: 'The order in which decisions expire',
     path: ['number'],
     owners: [],
     copies: HISTORY,
+    share: 'bounded: the oldest decisions expire',
   }),
 });
 

@@ -57,6 +57,7 @@ import { RecordReader } from './copies/record-reader.js';
 import { DeadLetterResend } from './dead-letters/resend.js';
 import { EarlyRetries } from './remedies/early-retries.js';
 import { Skips } from './remedies/skips.js';
+import { LaneLimits } from './lanes/lane-limits.js';
 import { Lanes } from './lanes/lanes.js';
 import { FailedCopies } from './dead-letters/failed-copies.js';
 import { DeadLetters } from './dead-letters/dead-letters.js';
@@ -197,6 +198,7 @@ export class MessagingService implements StateListener {
   readonly skips: Skips;
   readonly earlyRetries: EarlyRetries;
   readonly lanes: Lanes;
+  readonly laneLimits: LaneLimits;
   /** Reads and appends messages exactly as they are stored. */
   readonly records: {
     readonly snapshots: QueueSnapshots;
@@ -263,6 +265,7 @@ export class MessagingService implements StateListener {
     this.skips = copying.skips;
     this.earlyRetries = copying.earlyRetries;
     this.lanes = copying.lanes;
+    this.laneLimits = new LaneLimits(shared.tables, this.lanes.definitions);
     this.readRules = copying.rules;
 
     this.lite = consuming.lite;
@@ -283,6 +286,7 @@ export class MessagingService implements StateListener {
       this.consumerTable.memberShares,
       this.cursors.userShares,
       this.consumerTable.lockShares,
+      ...this.laneLimits.userShares,
     ];
     this.#termServices = [
       this.consumerTable,

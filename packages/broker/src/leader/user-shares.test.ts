@@ -1,5 +1,6 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { Slicer } from '@raftmq/base';
+import { metadataEntry } from '@raftmq/broker-store/schema';
 import {
   ALL_MESSAGES,
   encodeStoredMessage,
@@ -258,3 +259,41 @@ test.each([
     expect(held()).toBe(30);
   },
 );
+
+test('retained offsets count until their group is deleted with them', async () => {
+  const held = lowered('retained_offsets');
+  const { metadata } = f.service;
+  await f.send('x');
+  const retain = async (group: string, user: string) => {
+    await f.receive({ group });
+    await metadata.deleteGroupConfig(group, user);
+  };
+  for (const group of numbers(30)) await retain(`g${group}`, 'a');
+  await expect(retain('late', 'a')).rejects.toThrow(SHARE);
+  expect(metadata.group('late')).not.toBeNull();
+  await metadata.deleteGroup('g0');
+  await retain('late', 'a');
+  await retain('other', 'b');
+  expect(held()).toBe(30);
+});
+
+test('consume modes count until their group is deleted', async () => {
+  const held = lowered('consume_modes');
+  const { metadata, cluster } = f.service;
+  await cluster.open('broker-a', true);
+  const put = async (group: string, user: string | null) => {
+    const release = metadata.shares.reserveMode(group, 'T', user);
+    await metadata.createGroup(group);
+    await cluster.put(...metadataEntry('mode', [group, 'T'], 'POP'));
+    release();
+  };
+  for (const group of numbers(30)) await put(`g${group}`, 'a');
+  await expect(put('late', 'a')).rejects.toThrow(SHARE);
+  await put('g1', 'a');
+  await put('other', 'b');
+  await put('super', null);
+  await expect(put('late', null)).rejects.toThrow('32 consume modes are set');
+  await metadata.deleteGroup('g0');
+  await cluster.follow();
+  expect(held()).toBe(29);
+});

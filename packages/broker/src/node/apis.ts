@@ -1,4 +1,4 @@
-import { type Clock, type Lifecycle, type Logger } from '@raftmq/base';
+import { SharedPool, type Clock, type Lifecycle, type Logger } from '@raftmq/base';
 import { type TlsDialer } from '@raftmq/rpc';
 import { type AuditLog, type ClusterSecret } from '@raftmq/auth';
 import { NameserverClient } from '@raftmq/protocol';
@@ -47,7 +47,10 @@ export interface ApisOptions {
   >;
   readonly messaging: MessagingService;
   readonly disk: ApiServices['disk'];
-  readonly memory: ApiServices['memory'];
+  readonly memory: ApiServices['memory'] & {
+    /** See `MemoryWatermark.shareBytes`. */
+    readonly shareBytes: number;
+  };
   readonly clock: Clock;
   readonly logger: Logger;
   readonly lifecycle: Lifecycle;
@@ -105,6 +108,7 @@ export function openApis(options: ApisOptions): ApiServices {
     clock,
     maxClients: settings.maxClients,
     streamsMax: settings.maxClientStreams,
+    telemetryBytesMax: Math.floor(memory.shareBytes),
     expiryMs: settings.clientExpiryMs,
     lost: (member) => lostClients.add(member),
   });
@@ -144,6 +148,13 @@ export function openApis(options: ApisOptions): ApiServices {
     probe,
     disk,
     memory,
+    calls: new SharedPool({
+      name: 'call_bytes',
+      unit: 'bytes of calls in flight',
+      remedy: 'make fewer or smaller calls at once, or give the broker more memory',
+      limit: () => Math.floor(memory.shareBytes),
+      isTransient: true,
+    }),
     overload: new Overload({ ...common, memory, commitStalledMs: options.commitStalledMs }),
     oneWaySends: new OneWaySends({ ...common, memory }),
     leaderWatch: watch,

@@ -239,6 +239,7 @@ export class Servers {
         this.#parts.drain.noteRequest(request.code, connection.signal);
         return remoting.handler(request, connection, caller, signal);
       },
+      calls: services.calls,
       trustedProxies: settings.trustedProxies,
       workClassOf,
       timelyBytes: () => services.overload.timelyBytes,
@@ -415,6 +416,7 @@ export class Servers {
     return [
       ...services.registry.userShares,
       ...messaging.userShares,
+      services.calls.userShares,
       services.quotas.userShares,
       services.quotas.writes.inFlight,
       services.forwarder.userShares,

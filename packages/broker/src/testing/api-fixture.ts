@@ -108,6 +108,7 @@ export class ApiFixture {
           this.sendBytes += sizeBytes;
         },
         sendBytesMax: Infinity,
+        shareBytes: Infinity,
         reserve: (sizeBytes) => void (this.sendBytes += sizeBytes),
         leave: (sizeBytes) => void (this.sendBytes -= sizeBytes),
         lacks: (sizeBytes) => sizeBytes > this.sendBytesMax,

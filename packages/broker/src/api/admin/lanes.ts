@@ -1,4 +1,4 @@
-import { onGroup, onSome, onTopic } from '@raftmq/auth';
+import { onGroup, onSome, onTopic, shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   checkGroupName,
@@ -15,7 +15,6 @@ import { visibleTo } from './summaries/summaries.js';
 import { orderTestOf } from './group-order.js';
 import { operations, type AdminServices } from './operation.js';
 
-const LANES_MAX = 1_000;
 /** Messages keep the rule that held for them, so a lane remembers all of its rules. */
 const RULES_MAX = 100;
 /** The closed lanes whose messages one group has yet to pass. Each is a test for every message. */
@@ -49,9 +48,12 @@ export const LANE_OPERATIONS = operations({
         (await unknownOrder(services, request));
       if (obstacle !== null)
         throw new MqError('PRECONDITION_FAILED', `cannot open lane ${name}: ${obstacle}`);
-      if (dryRun) return;
-      await quotas.admitCreation(caller, 'group', name);
-      await messaging.lanes.define(name, { group, rule: { where, percent }, isOpen: true });
+      const rule = { where, percent };
+      await messaging.laneLimits.admit(name, rule, shareUserOf(caller), async () => {
+        if (dryRun) return;
+        await quotas.admitCreation(caller, 'group', name);
+        await messaging.lanes.define(name, { group, rule, isOpen: true });
+      });
     },
   },
   CloseLane: {
@@ -149,8 +151,6 @@ function conflict(
   if (tables.lanes.unfinished(group) === undefined && unpassed.length >= UNPASSED_LANES_MAX)
     return `${group} has not yet passed the messages of ${UNPASSED_LANES_MAX} closed lanes, which is the limit; let it catch up, or run "raftmq consumer delete-offsets" for the topics that it no longer reads`;
   if (lanes.definitions.has(name)) return null;
-  if (lanes.definitions.size >= LANES_MAX)
-    return `the cluster has ${LANES_MAX} lanes, which is the limit; delete the consumer groups of closed lanes`;
   if (topicsReadBy(tables, name).length === 0) return null;
   return `${name} has already consumed as a group of its own; stop its members and run "raftmq group delete ${name}", or choose another name`;
 }

@@ -15,6 +15,7 @@ import {
   type Logger,
   type MqError,
   type HostPort,
+  type SharedPool,
 } from '@raftmq/base';
 import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
 import { resolveGroup, resolveTopic, type NameserverClient, type Resource } from '@raftmq/protocol';
@@ -98,6 +99,8 @@ export interface ApiServices {
     readonly refusedTopics: ReadonlyMap<string, { readonly error: MqError }>;
   };
   readonly memory: RequestMemory;
+  /** The memory for calls in flight, other than sends. */
+  readonly calls: SharedPool;
   readonly overload: Overload;
   readonly oneWaySends: OneWaySends;
 }

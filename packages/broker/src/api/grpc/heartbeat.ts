@@ -10,7 +10,7 @@ import { type RawMethod } from '@raftmq/rpc';
 import { FORWARD_HOPS_MAX, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { watchRenewals } from '../common/object-permissions.js';
 import { unaryMethod } from './pipeline.js';
-import { relayCall } from './relay.js';
+import { relayCall, whileRelayed } from './relay.js';
 import { groupOf, type ApiServices } from '../common/services.js';
 
 /**
@@ -55,9 +55,11 @@ function typeOf(declared: number, known: number): number {
 function notifyLeader(services: ApiServices, call: ApiCall, request: Buffer): void {
   if (services.messaging.role.writable || call.hops >= FORWARD_HOPS_MAX) return;
   // Do not wait for the leader: if this heartbeat is lost, the next one follows soon.
-  services.forwarder
-    .unary(call, request, services.ownGroup, async () => encodeStatusResponse(OK_STATUS))
-    .catch((error: unknown) => {
-      services.logger.debug({ error: errorText(error) }, 'heartbeat did not reach the leader');
-    });
+  const forward = (): Promise<Buffer> =>
+    services.forwarder.unary(call, request, services.ownGroup, async () =>
+      encodeStatusResponse(OK_STATUS),
+    );
+  whileRelayed(services, call, request, forward).catch((error: unknown) => {
+    services.logger.debug({ error: errorText(error) }, 'heartbeat did not reach the leader');
+  });
 }

@@ -4,8 +4,9 @@
  * other broker groups renew its leases, send it transaction checks, and notice when it is gone.
  */
 
+import { callBytesOf, shareUserOf, whileHeld } from '@raftmq/auth';
 import { errorText, PeriodicTask } from '@raftmq/base';
-import { type RpcStream } from '@raftmq/rpc';
+import { RpcError, type RpcStream } from '@raftmq/rpc';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { forwardedHeaders } from '../../cluster/forwarding/forwarder.js';
 import { telemetryCommandCodec } from '../../cluster/clients/telemetry-command.js';
@@ -14,6 +15,18 @@ import { usesAnyBroker } from './route-entries.js';
 
 /** How often a relay looks for broker groups to which it has no stream. */
 const OPEN_INTERVAL_MS = 2_000;
+/** A stream with more unsent bytes is opened again, and then carries only the latest Settings. */
+const UNSENT_BYTES_MAX = 4 * 1024;
+
+/** Charges a request to its user while `forward` passes it on, which can outlast the response. */
+export function whileRelayed<T>(
+  { calls }: ApiServices,
+  call: ApiCall,
+  request: Buffer,
+  forward: () => Promise<T>,
+): Promise<T> {
+  return whileHeld(calls, shareUserOf(call.caller), callBytesOf(request.length), forward);
+}
 
 /** Forwards a heartbeat or a termination to the other broker groups, if the client needs that. Never rejects. */
 export async function relayCall(
@@ -32,7 +45,9 @@ export async function relayCall(
       logger.debug({ group, error: errorText(error) }, 'call did not reach a broker group');
     }
   };
-  await Promise.all(directory.routedGroups().map(relayTo));
+  await whileRelayed(services, call, request, () =>
+    Promise.all(directory.routedGroups().map(relayTo)),
+  );
 }
 
 /** Keeps a Telemetry stream for one client open at each other broker group that has one of its topics. */
@@ -63,7 +78,9 @@ export class TelemetryRelay {
   declare(settings: Buffer, topics: readonly string[]): void {
     this.#settings = settings;
     this.#topics = topics;
-    for (const stream of this.#streams.values()) stream.write(Buffer.from(settings));
+    for (const stream of this.#streams.values())
+      if (stream.pendingBytes <= UNSENT_BYTES_MAX) stream.write(Buffer.from(settings));
+      else stream.fail(new RpcError('CANCELLED', 'newer Settings replace those that are unsent'));
     this.#task.start(0);
   }
 

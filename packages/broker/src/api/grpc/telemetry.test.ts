@@ -405,3 +405,36 @@ describe('silent clients', () => {
     expect(api.services.registry.size).toBe(0);
   });
 });
+
+describe('the memory of streams', () => {
+  const large = { settings: { clientType: 1, publishing: { topics: Array(100).fill(topic) } } };
+  const limitTo = (sizeBytes: number) => {
+    const { memory } = api.services.registry.grpc;
+    Object.assign(memory.userShares.table, { limit: () => sizeBytes });
+    return memory;
+  };
+
+  it('is limited without access control too, and a client at the limit can repeat its Settings', () => {
+    const first = open();
+    first.receive(large);
+    limitTo(api.services.registry.grpc.memory.used);
+    first.receive(large);
+    expect(first.sent.map(({ status }) => status.code)).toEqual([20000, 20000]);
+    const second = open();
+    expect(second.sent[0]!.status.code).toBe(42900);
+    expect(second.ended).toBe(true);
+  });
+
+  it('ends the stream whose Settings do not fit, and is free when streams and clients are gone', () => {
+    const memory = limitTo(60_000);
+    const [first, second] = [open(), open()];
+    first.receive(large);
+    second.receive(large);
+    expect(first.failure).toBeNull();
+    expect(second.failure?.message).toContain('the limit is 60000');
+    for (const stream of [first, second]) stream.listener!.closed(null);
+    expect(memory.used).toBe(100 * (64 + 'orders'.length));
+    api.services.registry.grpc.terminate('c1');
+    expect(memory.used).toBe(0);
+  });
+});

@@ -1,5 +1,13 @@
 import { CLIENT_PERMISSION, type GrpcApi, shareUserOf } from '@raftmq/auth';
-import { isMqError, MqError, type CancelTimer, atOnce, Slicer, type Steps } from '@raftmq/base';
+import {
+  isMqError,
+  MqError,
+  type CancelTimer,
+  type ShareUser,
+  atOnce,
+  Slicer,
+  type Steps,
+} from '@raftmq/base';
 import {
   ALL_MESSAGES,
   clientType,
@@ -55,6 +63,11 @@ const PUSH_CONSUMERS: readonly unknown[] = [
 const MINUTE_MS = 60_000;
 /** A client that leaves more than this unread gets no further commands. */
 const UNREAD_BYTES_MAX = 16 * 1024 * 1024;
+/** The memory of a stream without Settings, and of the objects for one element of a list in them. */
+const STREAM_BYTES = 6 * 1024;
+const ELEMENT_BYTES = 256;
+/** The memory of a declared topic or filter, in addition to its text. */
+const NAME_BYTES = 64;
 
 const clientProperties = {
   countMax: 32,
@@ -144,12 +157,17 @@ class TelemetrySession implements ClientStream {
   readonly #services: ApiServices;
   readonly #call: ApiCall;
   readonly #stream: RpcStream<Buffer, Buffer>;
+  readonly #user: ShareUser;
   #attached = false;
   #attachesLater = false;
   #reply: Buffer | null = null;
-  /** The last Settings from the client, and the response to them; null before the first. */
-  #settings: SettingsMessage | null = null;
+  /** The last response, which repeats what is needed of the client's Settings; null before the first. */
   #sentSettings: SettingsMessage | null = null;
+  /** What the stream is charged in `GrpcClients.memory`. */
+  #chargedBytes = 0;
+  /** The memory of the Settings that wait for their response, and of those that got the last one. */
+  #waitingBytes = 0;
+  #keptBytes = 0;
   /** Resolves when the delayed responses to Settings are written; null if there are none. */
   #pending: Promise<void> | null = null;
   #cancelRepeats: CancelTimer[] = [];
@@ -163,6 +181,7 @@ class TelemetrySession implements ClientStream {
     this.#services = services;
     this.#call = call;
     this.#stream = stream;
+    this.#user = shareUserOf(call.caller);
   }
 
   get language(): ClientLanguage {
@@ -174,6 +193,11 @@ class TelemetrySession implements ClientStream {
   }
 
   open(): void {
+    try {
+      this.#charge();
+    } catch (error) {
+      return this.#refuse(error);
+    }
     // A user who may have no client first gets the refusal of its Settings, which names a resource.
     this.#attachesLater = !this.#call.caller.may(CLIENT_PERMISSION);
     if (!this.#attachesLater) this.#attach();
@@ -185,16 +209,31 @@ class TelemetrySession implements ClientStream {
       requireClientId(this.#call);
       const { clientId, caller } = this.#call;
       this.#services.registry.owners.claim(clientId, caller);
-      this.#services.registry.grpc.attach(clientId, this, shareUserOf(caller));
+      this.#services.registry.grpc.attach(clientId, this, this.#user);
       this.#attached = true;
     } catch (error) {
-      // Same as for an unauthorized client: send the status, then end the stream.
-      const status = statusOf(error, this.#call.language);
-      this.code = status.code;
-      this.#services.probe.counts.telemetryRefused++;
-      this.#write({ status });
-      this.#stream.end();
+      this.#refuse(error);
     }
+  }
+
+  /** Same as for an unauthorized client: sends the status, then ends the stream. */
+  #refuse(error: unknown): void {
+    const status = statusOf(error, this.#call.language);
+    this.code = status.code;
+    this.#services.probe.counts.telemetryRefused++;
+    this.#write({ status });
+    this.#stream.end();
+  }
+
+  /**
+   * Brings the charge up to date. New Settings replace the old ones, so a client at its share can
+   * repeat them.
+   * @throws MqError TOO_MANY_REQUESTS
+   */
+  #charge(): void {
+    const sizeBytes = STREAM_BYTES + Math.max(this.#waitingBytes, this.#keptBytes);
+    this.#services.registry.grpc.memory.take(this.#user, sizeBytes - this.#chargedBytes);
+    this.#chargedBytes = sizeBytes;
   }
 
   received(bytes: Buffer): void {
@@ -228,10 +267,10 @@ class TelemetrySession implements ClientStream {
   /** Pushes the Settings if the group's configuration changed them. */
   groupChanged(): void {
     const { probe } = this.#services;
-    if (this.#settings === null || !this.#attached || this.#stream.closed) return;
+    if (this.#sentSettings === null || !this.#attached || this.#stream.closed) return;
     if (this.#stream.pendingBytes > UNREAD_BYTES_MAX) return;
     const before = this.#sentSettings;
-    const now = settingsFor(this.#services, this.#call, this.#settings);
+    const now = settingsFor(this.#services, this.#call, before);
     const command = telemetryCommandCodec().encode({ status: OK_STATUS, settings: now });
     if (this.#reply?.equals(command) === true) return;
     if (grpcSdk.appendsBackoffSteps(this.#call) && !differsBeyondWaits(before, now)) return;
@@ -257,6 +296,8 @@ class TelemetrySession implements ClientStream {
     for (const cancel of this.#cancelRepeats) cancel();
     this.#cancelRepeats = [];
     this.#relay?.close();
+    this.#services.registry.grpc.memory.add(this.#user, -this.#chargedBytes);
+    this.#chargedBytes = 0;
     this.#services.clientCommands.failed(this.#call.clientId, this);
     this.#services.registry.grpc.detach(this.#call.clientId, this);
     this.#attached = false;
@@ -281,14 +322,35 @@ class TelemetrySession implements ClientStream {
       return;
     }
     this.#countSettings();
+    const sizeBytes = this.#bytesOf(settings, bytes.length);
+    this.#waitingBytes += sizeBytes;
+    this.#charge();
     const registered =
       bytes.length > SMALL_COMMAND_BYTES_MAX || this.#unregistered > 0
         ? this.#registerInSlices(settings)
         : this.#register(atOnce(describe(settings, this.#call)));
     this.inOrder(() => {
+      this.#waitingBytes -= sizeBytes;
+      this.#keptBytes = sizeBytes;
+      this.#charge();
       this.#respond(settings);
       this.#relaySettings(bytes);
     }, registered);
+  }
+
+  /** Estimates the memory of Settings: their texts, objects and response, and the relayed streams. */
+  #bytesOf(
+    { publishing, subscription, accessPoint }: SettingsMessage,
+    encodedBytes: number,
+  ): number {
+    const { addresses }: { addresses?: readonly unknown[] } = accessPoint ?? {};
+    const lists = [publishing?.topics, subscription?.subscriptions, addresses];
+    const elements = lists.reduce((total, list) => total + (list?.length ?? 0), 0);
+    const services = this.#services;
+    const relays = usesAnyBroker(services, this.#call)
+      ? services.messaging.metadata.otherMembers().length
+      : 0;
+    return 3 * encodedBytes + elements * ELEMENT_BYTES + relays * (STREAM_BYTES + encodedBytes);
   }
 
   #relaySettings(settings: Buffer): void {
@@ -316,9 +378,11 @@ class TelemetrySession implements ClientStream {
   /** @returns what the response must wait for, or null */
   #register({ filters, ...description }: Described): Promise<unknown> | null {
     const { registry, subscriptions, filterReports } = this.#services;
-    const { clientId, caller } = this.#call;
-    const user = shareUserOf(caller);
-    registry.grpc.seen(clientId, description, user);
+    const { clientId } = this.#call;
+    const user = this.#user;
+    const names = [...description.topics, ...(filters?.values() ?? [])];
+    const sizeBytes = names.reduce((total, name) => total + NAME_BYTES + name.length, 0);
+    registry.grpc.declare(clientId, description, sizeBytes, user);
     const { group } = description;
     if (filters === null || group === null || filters.size === 0) return null;
     subscriptions.declared(clientId, group, filters, 'client', user);
@@ -326,7 +390,6 @@ class TelemetrySession implements ClientStream {
   }
 
   #respond(settings: SettingsMessage): void {
-    this.#settings = settings;
     this.#sentSettings = settingsFor(this.#services, this.#call, settings);
     const first = this.#reply === null;
     this.#reply = this.#write({ status: OK_STATUS, settings: this.#sentSettings });

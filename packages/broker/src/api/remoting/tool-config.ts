@@ -109,10 +109,16 @@ async function putMode(
     );
   const { metadata, cluster } = messaging;
   if (metadata.topic(topic) === null && metadata.clusterTopic(topic) === null) throw noTopic(topic);
-  await quotas.admitGroupOnDemand(caller, group);
-  if (metadata.group(group) === null) await metadata.createGroup(group, shareUserOf(caller));
-  await putOptions(cluster, 'options/mode', [group, topic], { popShareQueueNum });
-  return putClusterWide(services, [metadataEntry('mode', [group, topic], mode)]);
+  const user = shareUserOf(caller);
+  const release = metadata.shares.reserveMode(group, topic, user);
+  try {
+    await quotas.admitGroupOnDemand(caller, group);
+    if (metadata.group(group) === null) await metadata.createGroup(group, user);
+    await putOptions(cluster, 'options/mode', [group, topic], { popShareQueueNum });
+    return await putClusterWide(services, [metadataEntry('mode', [group, topic], mode)]);
+  } finally {
+    release();
+  }
 }
 
 /** @param show returns null for an entry that the caller may not see */

@@ -5,6 +5,7 @@
  * Invariant: a broker group loses messages or offsets only if it has received the request itself.
  * test/integration/admin/side-effects.test.ts checks this.
  */
+import { shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import { isNewer, METADATA, metadataEntry } from '@raftmq/broker-store/schema';
 import { SUCCESS } from '@raftmq/protocol';
@@ -49,14 +50,14 @@ export async function deleteTopic(
 /** DELETE_SUBSCRIPTIONGROUP. */
 export async function deleteGroup(
   services: RemotingServices,
-  { fields }: Call,
+  { fields, caller }: Call,
 ): Promise<FrameContent> {
   const { metadata } = services.messaging;
   const name = fields.group('groupName');
   requireNoMembers(name, await services.members.find(name));
   const exists = (): boolean => metadata.group(name) !== null || metadata.hasRetainedOffsets(name);
   const begin = async (): Promise<void> => {
-    if (metadata.group(name) !== null) await metadata.deleteGroupConfig(name);
+    if (metadata.group(name) !== null) await metadata.deleteGroupConfig(name, shareUserOf(caller));
   };
   if (!fields.boolean('cleanOffset', false) || !exists()) return begin().then(() => SUCCESS);
   return deleteOnceAllHaveAsked(services, {

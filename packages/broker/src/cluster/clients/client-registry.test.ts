@@ -23,6 +23,7 @@ beforeEach(() => {
     clock,
     maxClients: 32,
     maxHeartbeatsBytes: 1_024,
+    telemetryBytesMax: 1_024,
     streamsMax: 1,
     expiryMs: 1_000,
     lost: () => undefined,
@@ -45,7 +46,7 @@ test('large heartbeats of one user leave capacity for others, and count until th
   expect(limitedUsers()[0]).toEqual({ user: 'a', held: 900 });
   closed.abort();
   for (const shares of registry.userShares)
-    expect(() => shares.check('a', 2_000)).toThrow('user a has 0');
+    expect(() => shares.check('a', 1_000_000)).toThrow('user a has 0');
 });
 
 test('a large group is notified over several turns, and every member after the last change', async () => {
@@ -87,4 +88,32 @@ test('expired clients no longer count for their user', async () => {
   expect(limitedUsers()).toHaveLength(2);
   await clock.advance(5_000);
   expect(limitedUsers()).toEqual([]);
+});
+
+test('a user with many unannounced joins can join no further group until they are announced', async () => {
+  const { remoting } = registry;
+  Object.assign(remoting.notifications.userShares.table, { limit: () => 3_200 });
+  const { signal } = new AbortController();
+  const join = (name: string, prefix: string, length: number) =>
+    remoting.heartbeat(
+      { id: name, signal, invokeOneway: () => true } as unknown as RemotingConnection,
+      { clientId: name, language: 'JAVA', version: 0, seenAtMs: 0 },
+      {
+        consumers: Array.from(
+          { length },
+          (_, i) => ({ group: prefix + i, subscriptions: [] }) as unknown as Membership,
+        ),
+        producers: [],
+        sizeBytes: 1,
+      },
+      user(name),
+    );
+  join('a', 'g', 2_000);
+  expect(() => join('a', 'h', 2_000)).toThrow('pending notifications');
+  expect(remoting.hasMember('a', 'g0')).toBe(true);
+  join('a', 'g', 2_000);
+  join('b', 'g', 10);
+  for (let turn = 0; turn < 500 && remoting.notifications.used > 0; turn++) await clock.advance(1);
+  expect(remoting.notifications.used).toBe(0);
+  join('a', 'h', 2_000);
 });

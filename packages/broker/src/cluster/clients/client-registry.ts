@@ -61,7 +61,13 @@ export class ClientRegistry {
     this.grpc = new GrpcClients({ ...options, capacity });
     this.remoting = new RemotingClients(capacity, options.clock, options.lost, maxHeartbeatsBytes);
     this.owners = new ClientOwners(options.clock, options.expiryMs, maxClients);
-    this.userShares = [shares, this.owners.userShares, this.remoting.userShares];
+    this.userShares = [
+      shares,
+      this.owners.userShares,
+      this.grpc.memory.userShares,
+      this.remoting.userShares,
+      this.remoting.notifications.userShares,
+    ];
   }
 
   get size(): number {

@@ -1,5 +1,12 @@
 import { onGroup, onTopic, type Caller, type Permission } from '@raftmq/auth';
-import { Slicer, type Clock, type ShareUser, type Steps, PeriodicTask } from '@raftmq/base';
+import {
+  SharedPool,
+  Slicer,
+  type Clock,
+  type ShareUser,
+  type Steps,
+  PeriodicTask,
+} from '@raftmq/base';
 import { grpcSdk, type ClientLanguage } from '@raftmq/protocol';
 import { RECONNECT_MARGIN_MS, SWEEP_INTERVAL_MS } from '../../leader/consumers/timings.js';
 import {
@@ -42,6 +49,8 @@ interface Client {
   readonly user: ShareUser;
   lastSeenMs: number;
   description: ClientDescription;
+  /** The size of the topics and filters that it declared last. They outlive its streams. */
+  declaredBytes: number;
   /** Newest last. */
   streams: ClientStream[];
   /** Silent for `expiryMs`; kept only because a stream is open. */
@@ -52,6 +61,8 @@ export interface GrpcClientsOptions {
   readonly clock: Clock;
   readonly capacity: ClientCapacity;
   readonly streamsMax: number;
+  /** The limit of {@link GrpcClients.memory}. Default: none. */
+  readonly telemetryBytesMax?: number;
   readonly expiryMs: number;
   /** Called when a consumer's last stream has ended. */
   readonly lost: (member: LostMember) => void;
@@ -75,6 +86,13 @@ function may(streams: readonly ClientStream[], permission: Permission): boolean 
  */
 export class GrpcClients {
   streams = 0;
+  /** What Telemetry streams hold, and what their clients have declared. */
+  readonly memory = new SharedPool({
+    name: 'telemetry_bytes',
+    unit: 'bytes of Telemetry streams and their Settings',
+    remedy: 'stop unused clients, declare fewer topics in each, or give the broker more memory',
+    limit: () => this.#options.telemetryBytesMax ?? Infinity,
+  });
   readonly #options: GrpcClientsOptions;
   readonly #clients = new Map<string, Client>();
   readonly #scans: PeriodicTask;
@@ -101,6 +119,18 @@ export class GrpcClients {
   seen(clientId: string, told?: Partial<ClientDescription>, user: ShareUser = null): void {
     const client = this.#seen(clientId, user);
     if (told !== undefined) client.description = { ...client.description, ...told };
+  }
+
+  /**
+   * Like {@link seen}, for Settings.
+   * @param sizeBytes what the broker keeps of their topics and filters
+   * @throws MqError TOO_MANY_REQUESTS
+   */
+  declare(clientId: string, told: ClientDescription, sizeBytes: number, user: ShareUser): void {
+    const client = this.#seen(clientId, user);
+    this.memory.take(client.user, sizeBytes - client.declaredBytes);
+    client.declaredBytes = sizeBytes;
+    client.description = told;
   }
 
   *clients(): Iterable<ConnectedClient> {
@@ -218,7 +248,8 @@ export class GrpcClients {
     this.#scans.stop();
   }
 
-  #remove(clientId: string, { user }: Client): void {
+  #remove(clientId: string, { user, declaredBytes }: Client): void {
+    this.memory.add(user, -declaredBytes);
     this.#clients.delete(clientId);
     this.#options.capacity.release(user);
   }
@@ -227,7 +258,14 @@ export class GrpcClients {
     let client = this.#clients.get(clientId);
     if (client === undefined) {
       this.#options.capacity.take(user);
-      client = { user, lastSeenMs: 0, description: unknown, streams: [], expired: false };
+      client = {
+        user,
+        lastSeenMs: 0,
+        description: unknown,
+        declaredBytes: 0,
+        streams: [],
+        expired: false,
+      };
       this.#clients.set(clientId, client);
     }
     client.lastSeenMs = this.#options.clock.monotonicMs();

@@ -2,6 +2,7 @@ import { onGroup, onTopic, type Caller, type Permission, shareUserOf } from '@ra
 import {
   Listeners,
   MqError,
+  SharedPool,
   UserShares,
   type ShareUser,
   type Clock,
@@ -82,6 +83,8 @@ interface Client {
 
 /** The limit on the total size of all clients' last heartbeats. */
 const HEARTBEATS_BYTES_MAX = 64 * 1024 * 1024;
+/** Enough for all the memberships that fit into those heartbeats, so a mass start is not refused. */
+const NOTIFICATIONS_MAX = 500_000;
 /** The number of recent request messages, of all clients, that can get a reply. */
 const REQUESTS_MAX = 100_000;
 const CORRELATION_ID_LENGTH_MAX = 64;
@@ -107,6 +110,13 @@ export class RemotingClients {
     remedy: 'use fewer clients or subscriptions',
     limit: () => this.#maxSizeBytes,
     used: () => this.#sizeBytes,
+  });
+  /** Joins and leaves of which the other members of a group have yet to be told. */
+  readonly notifications = new SharedPool({
+    name: 'group_notifications',
+    unit: 'pending notifications of consumer groups',
+    remedy: 'start and stop consumers less often',
+    limit: () => NOTIFICATIONS_MAX,
   });
   readonly #byConnection = new Map<string, Client>();
   readonly #byClientId = new Map<string, Set<Client>>();
@@ -200,6 +210,11 @@ export class RemotingClients {
         `the heartbeats of remoting clients take ${this.#maxSizeBytes} bytes here, which is the limit; use fewer clients or subscriptions`,
       );
     }
+    const before = client.consumers;
+    const consumers = new Map(declared.consumers.map((one) => [one.group, one]));
+    const joined = [...consumers.keys()].filter((group) => !before.has(group));
+    // A leave is never refused, but it counts against the next join.
+    this.notifications.check(client.user, joined.length);
     this.#sizeBytes += addedBytes;
     this.userShares.add(client.user, addedBytes);
     client.sizeBytes = declared.sizeBytes;
@@ -207,13 +222,11 @@ export class RemotingClients {
     this.used(connection.id);
     this.#watch(client, caller, declared.consumers);
     client.producers = new Set(declared.producers);
-    const before = client.consumers;
-    client.consumers = new Map(declared.consumers.map((one) => [one.group, one]));
+    client.consumers = consumers;
     const left = [...before.keys()].filter((group) => !client.consumers.has(group));
-    const joined = [...client.consumers.keys()].filter((group) => !before.has(group));
     for (const group of joined) addTo(this.#members, group, client);
     this.#leave(client, left);
-    this.#notifyAll(joined);
+    this.#notifyAll(client, joined);
   }
 
   /**
@@ -352,8 +365,10 @@ export class RemotingClients {
     this.#rebalancing.delete(consumerGroup);
   }
 
-  #notifyAll(groups: readonly string[], lost?: Omit<LostMember, 'group'>): void {
+  #notifyAll({ user }: Client, groups: readonly string[], lost?: Omit<LostMember, 'group'>): void {
+    this.notifications.add(user, groups.length);
     void new Slicer(this.#clock, 'clients').each(groups, (group) => {
+      this.notifications.add(user, -1);
       if (lost !== undefined) this.#lost({ ...lost, group });
       this.notify(group);
     });
@@ -429,7 +444,7 @@ export class RemotingClients {
   ): void {
     for (const group of groups) removeFrom(this.#members, group, client);
     const { clientId } = client.identity;
-    this.#notifyAll(groups, { clientId, reconnectMs });
+    this.#notifyAll(client, groups, { clientId, reconnectMs });
   }
 }
 

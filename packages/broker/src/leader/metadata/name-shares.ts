@@ -1,25 +1,42 @@
-import { UserShares, type ShareUser } from '@raftmq/base';
+import { MqError, UserShares, type ShareUser } from '@raftmq/base';
+import { METADATA } from '@raftmq/broker-store/schema';
 import { groupOfGroupTopic } from '@raftmq/protocol';
 import { type Tables } from '../../state/tables/tables.js';
 import { topicsOfGroup } from './group-behavior.js';
 
 const NOTHING = (): void => undefined;
+/** The limit on deleted consumer groups whose offsets are retained. */
+export const RETAINED_GROUPS_MAX = 10_000;
+/** The limit on pairs of a consumer group and a topic that have a consume mode. */
+const MODES_MAX = 100_000;
 
-/** The owners of topics or of groups. A name has its owner while it exists or is reserved. */
+type Names = Pick<ReadonlySet<string>, 'has' | 'size'>;
+
+/** The owners of the rows of one table. A name has its owner while it exists or is reserved. */
 class Owners {
   readonly shares: UserShares;
-  readonly #rows: ReadonlyMap<string, unknown>;
+  readonly #rows: Names;
   readonly #owners = new Map<string, { readonly user: string; reservations: number }>();
   /** The reserved names that do not exist. */
   readonly #missing = new Set<string>();
 
-  constructor(table: UserShares['table'], rows: ReadonlyMap<string, unknown>) {
+  constructor(table: UserShares['table'], rows: Names) {
     this.shares = new UserShares({ ...table, used: () => rows.size + this.#missing.size });
     this.#rows = rows;
   }
 
   isCounted(name: string): boolean {
     return this.#rows.has(name) || this.#owners.has(name);
+  }
+
+  /**
+   * Reserves a name that does not exist, within the user's share.
+   * @throws MqError TOO_MANY_REQUESTS
+   */
+  admit(name: string, user: ShareUser): () => void {
+    if (user === null || this.#rows.has(name)) return NOTHING;
+    if (!this.isCounted(name)) this.shares.check(user);
+    return this.reserve(name, user);
   }
 
   /** @returns the function that ends the reservation */
@@ -49,6 +66,11 @@ class Owners {
     this.shares.add(owner.user, -1);
   }
 
+  /** For a table that does not report its changes. */
+  recount(): void {
+    for (const name of this.#owners.keys()) this.changed(name);
+  }
+
   clear(): void {
     this.#owners.clear();
     this.#missing.clear();
@@ -57,14 +79,17 @@ class Owners {
 }
 
 /**
- * The topics and consumer groups that each user has created at this leader. A group reserves its
- * retry and dead-letter topics from the start, because a share must not refuse them later.
+ * The topics, consumer groups, consume modes and retained offsets that each user has created at this
+ * leader. A group reserves its retry and dead-letter topics from the start, because a share must not refuse them later.
  */
 export class NameShares {
   readonly userShares: readonly UserShares[];
   readonly #tables: Tables;
   readonly #topics: Owners;
   readonly #groups: Owners;
+  readonly #retained: Owners;
+  readonly #modes: Owners;
+  readonly #modeKeys = new Set<string>();
   /** Ends the reservations of each group's topics. */
   readonly #groupTopics = new Map<string, readonly (() => void)[]>();
 
@@ -89,7 +114,36 @@ export class NameShares {
       },
       tables.groups,
     );
-    this.userShares = [this.#topics.shares, this.#groups.shares];
+    this.#retained = new Owners(
+      {
+        name: 'retained_offsets',
+        unit: 'deleted consumer groups with retained offsets',
+        remedy: 'delete consumer groups with their offsets (cleanOffset, or -r true)',
+        limit: () => RETAINED_GROUPS_MAX,
+        expire: () => this.#retained.recount(),
+      },
+      tables.retainedOffsets,
+    );
+    this.#modes = new Owners(
+      {
+        name: 'consume_modes',
+        unit: 'consume modes',
+        remedy: 'delete unused consumer groups that have one',
+        limit: () => MODES_MAX,
+      },
+      this.#modeKeys,
+    );
+    this.userShares = [this.#topics, this.#groups, this.#retained, this.#modes].map(
+      ({ shares }) => shares,
+    );
+    const modeChanged = (group: string, topic: string): void => {
+      const key = METADATA.key('mode', group, topic);
+      if (tables.metadata.value(key) === null) this.#modeKeys.delete(key);
+      else this.#modeKeys.add(key);
+      this.#modes.changed(key);
+    };
+    tables.metadata.watchKind('mode', modeChanged);
+    for (const { path } of tables.metadata.current('mode')) modeChanged(...path);
     tables.onTopicPut.add((name) => this.topicChanged(name));
   }
 
@@ -99,11 +153,26 @@ export class NameShares {
    * @throws MqError TOO_MANY_REQUESTS at the user's share
    */
   reserveTopic(name: string, user: ShareUser): () => void {
-    const { topics, groups } = this.#tables;
-    if (user === null || topics.has(name) || groups.has(groupOfGroupTopic(name) ?? ''))
-      return NOTHING;
-    if (!this.#topics.isCounted(name)) this.#topics.shares.check(user);
-    return this.#topics.reserve(name, user);
+    if (this.#tables.groups.has(groupOfGroupTopic(name) ?? '')) return NOTHING;
+    return this.#topics.admit(name, user);
+  }
+
+  /** Like {@link reserveTopic}, for the offsets that a deleted consumer group leaves. */
+  reserveRetainedOffsets(group: string, user: ShareUser): () => void {
+    if (!this.#retained.shares.allows(user)) this.#retained.recount();
+    return this.#retained.admit(group, user);
+  }
+
+  /** Like {@link reserveTopic}, and also throws at the limit for all users. */
+  reserveMode(group: string, topic: string, user: ShareUser): () => void {
+    const key = METADATA.key('mode', group, topic);
+    const { limit, remedy } = this.#modes.shares.table;
+    if (!this.#modeKeys.has(key) && this.#modeKeys.size >= limit())
+      throw new MqError(
+        'TOO_MANY_REQUESTS',
+        `${limit()} consume modes are set, which is the limit; ${remedy}`,
+      );
+    return this.#modes.admit(key, user);
   }
 
   /** Like {@link reserveTopic}. */
@@ -140,6 +209,8 @@ export class NameShares {
   clear(): void {
     this.#topics.clear();
     this.#groups.clear();
+    this.#retained.clear();
+    this.#modes.clear();
     this.#groupTopics.clear();
   }
 }

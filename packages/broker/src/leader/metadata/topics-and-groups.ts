@@ -19,7 +19,7 @@ import { type ClusterDeletions } from './cluster-deletions.js';
 import { type ClusterMetadata } from './cluster-metadata.js';
 import { groupGone, newGroup, topicsOfGroup } from './group-behavior.js';
 import { TopicLimit, type TopicLimitOptions } from './topic-limit.js';
-import { NameShares } from './name-shares.js';
+import { NameShares, RETAINED_GROUPS_MAX } from './name-shares.js';
 import { requireDeletable } from './migration-records.js';
 
 export interface TopicsAndGroupsOptions extends TopicLimitOptions {
@@ -33,9 +33,6 @@ export interface TopicsAndGroupsOptions extends TopicLimitOptions {
   /** Returns null until the metadata sync is set up. */
   readonly clusterDeletions: () => ClusterDeletions | null;
 }
-
-/** The limit on deleted consumer groups whose offsets are retained. */
-const RETAINED_GROUPS_MAX = 10_000;
 
 /** Topics and consumer groups. Readable on any replica; a follower's view may be stale. */
 export class TopicsAndGroups {
@@ -240,16 +237,18 @@ export class TopicsAndGroups {
   /**
    * Deletes a consumer group, but retains its offsets for the next group with that name. Its retry
    * and dead-letter topics stay.
-   * @throws MqError PRECONDITION_FAILED if the offsets of too many groups are retained
+   * @throws MqError PRECONDITION_FAILED if the offsets of too many groups are retained;
+   *   TOO_MANY_REQUESTS at the user's share of them
    */
-  async deleteGroupConfig(name: string): Promise<void> {
+  async deleteGroupConfig(name: string, user: ShareUser = null): Promise<void> {
     this.#requireWritable();
     if (this.#options.tables.retainedOffsets.size >= RETAINED_GROUPS_MAX)
       throw new MqError(
         'PRECONDITION_FAILED',
         `consumer group ${name} was not deleted: the offsets of ${RETAINED_GROUPS_MAX} deleted groups are retained already; delete it with its offsets (cleanOffset, or -r true)`,
       );
-    await this.#delete('group', name, true);
+    const release = this.shares.reserveRetainedOffsets(name, user);
+    await this.#delete('group', name, true).finally(release);
   }
 
   /** Whether this or another broker group may have offsets of a deleted consumer group. */

@@ -57,7 +57,7 @@ export interface MemoryWatermarkOptions {
  */
 export class MemoryWatermark {
   readonly limitBytes: number;
-  /** The budget for in-flight sends. Partial requests and unread responses each get the same. */
+  /** The budget for in-flight sends. Other calls, streams, partial requests and unread responses each get the same. */
   readonly shareBytes: number;
   /** The same, unless the proposal queue is smaller. */
   readonly sendBytesMax: number;

@@ -92,6 +92,7 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
     disk: { refusal: null, refusedTopics: new Map(), usedPercent: 0, freeBytes: 0, totalBytes: 0 },
     memory: {
       sendBytesMax: Infinity,
+      shareBytes: Infinity,
       enter: () => undefined,
       reserve: () => undefined,
       leave: () => undefined,

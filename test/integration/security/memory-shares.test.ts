@@ -1,0 +1,106 @@
+/* With 512 MiB of memory, streams and calls have 64 MiB each, of which one Normal user can hold 58. */
+import { beforeAll, expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
+import { responseCode } from '@raftmq/protocol';
+import { ADMIN, sendRequest, type OpenCall } from '../../harness/grpc-caller.js';
+import {
+  credentialsOf,
+  startCluster,
+  type Cluster,
+  type ClusterNode,
+} from '../../harness/index.js';
+
+const MIB = 1024 * 1024;
+const topic = { name: 'orders' };
+let cluster: Cluster;
+let node: ClusterNode;
+
+const grpc = (user: string) => cluster.grpc(node, credentialsOf(user));
+const endpoints = (sizeBytes: number) => ({
+  addresses: [{ host: 'x'.repeat(sizeBytes), port: 1 }],
+});
+const textOf = ({ responses, failure }: OpenCall) =>
+  responses[0]?.status?.message ?? failure?.message;
+
+async function limitedTables(): Promise<string[]> {
+  const { findings } = await cluster.admin.cluster.diagnose();
+  return findings
+    .filter(({ code }) => code === 'share-reached')
+    .map(({ parameters }) => `${parameters['user']} ${parameters['table']}`);
+}
+
+beforeAll(async () => {
+  const acl = [{ resource: '*', actions: ['All' as const] }];
+  const users = ['a', 'b'].map((name) => ({ name, acl }));
+  cluster = await startCluster({ secure: true, users, settings: { memoryLimitBytes: 512 * MIB } });
+  node = await cluster.leader();
+  await cluster.createTopic(topic.name);
+  await cluster.createTopic('sent');
+  await cluster.admin.consumerGroups.create({ name: 'g', fifo: false, maxAttempts: 3 });
+});
+
+test('the Telemetry streams of one user leave memory for others, and count until they close', async () => {
+  const settings = { clientType: 1, publishing: { topics: Array<object>(4_000).fill(topic) } };
+  const open = async (caller: ReturnType<typeof grpc>) => {
+    const stream = caller.open('Telemetry', { settings });
+    await stream.first;
+    return stream;
+  };
+  const caller = grpc('a');
+  const streams = [await open(caller)];
+  while (streams.length < 100 && textOf(streams.at(-1)!) === 'OK') streams.push(await open(caller));
+  expect(streams.length).toBeGreaterThan(40);
+  expect(textOf(streams.at(-1)!)).toMatch(/share exceeded: user a has \d+ bytes of Telemetry/);
+  expect(textOf(await open(grpc('b')))).toBe('OK');
+  for (const stream of streams) stream.cancel();
+  await waitFor(async () => textOf(await open(caller)) === 'OK', 'the share is free');
+});
+
+test('the waiting calls of one user leave memory for others, and do not stop its sends', async () => {
+  const caller = grpc('a');
+  const polls: OpenCall[] = [];
+  const waiting = () => node.metric('raftmq_poll_waiting');
+  // Smaller and smaller requests fill the share, until not even an empty one fits.
+  for (const sizeBytes of [3 * MIB, 256 * 1024, 16 * 1024, 0])
+    for (let isRefused = false; !isRefused && polls.length < 100;) {
+      const poll = caller.open('ReceiveMessage', {
+        group: { name: 'g' },
+        messageQueue: { topic, id: -1, broker: { endpoints: endpoints(sizeBytes) } },
+        filterExpression: { type: 1, expression: '*' },
+        batchSize: 1,
+        invisibleDuration: { seconds: 30 },
+        longPollingTimeout: { seconds: 50 },
+      });
+      const hasResponse = () => poll.responses.length > 0;
+      await waitFor(async () => hasResponse() || (await waiting()) > polls.length, 'a poll waits');
+      isRefused = hasResponse();
+      if (isRefused) expect(textOf(poll)).toMatch(/user a has \d+ bytes of calls in flight/);
+      else polls.push(poll);
+    }
+  expect(await limitedTables()).toContain('a call_bytes');
+
+  const route = { topic, endpoints: endpoints(200) };
+  const remoting = cluster.remoting(node, credentialsOf('a'));
+  const queue = { topic: topic.name, queueId: 0, consumerGroup: 'g' };
+  expect(await caller.outcome('QueryRoute', route)).toMatch(/^42900: share exceeded/);
+  expect(await caller.outcome('InspectGroup', { group: 'x'.repeat(120) }, ADMIN)).toContain(
+    'share exceeded',
+  );
+  expect((await remoting.call('GET_MAX_OFFSET', queue)).code).toBe(responseCode.SYSTEM_BUSY);
+  expect((await remoting.call('QUERY_CONSUMER_OFFSET', queue)).code).toBe(responseCode.SUCCESS);
+  expect(await caller.outcome('SendMessage', sendRequest('sent'))).toMatch(/^20000/);
+  await remoting.send('sent', 'x');
+  expect(await grpc('b').outcome('QueryRoute', route)).toMatch(/^20000/);
+
+  for (const poll of polls) poll.cancel();
+  await waitFor(async () => (await waiting()) === 0, 'the polls have ended');
+  // Together, these exceed the share, so each must release its part.
+  const body = Buffer.alloc(3 * MIB);
+  for (let i = 0; i < 22; i++) {
+    await remoting.ok('GET_MAX_OFFSET', queue, body);
+    expect(
+      await caller.outcome('QueryRoute', { topic, endpoints: endpoints(3 * MIB) }),
+    ).not.toContain('share');
+  }
+  expect(await limitedTables()).not.toContain('a call_bytes');
+});
