@@ -427,7 +427,8 @@ describe('the memory of streams', () => {
 
   it('ends the stream whose Settings do not fit, and is free when streams and clients are gone', () => {
     const memory = limitTo(60_000);
-    const [first, second] = [open(), open()];
+    const first = open();
+    const second = open();
     first.receive(large);
     second.receive(large);
     expect(first.failure).toBeNull();
