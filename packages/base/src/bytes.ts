@@ -96,3 +96,14 @@ export function writeVarint(buffer: Buffer, value: number, at: number): number {
   buffer[at++] = low;
   return at;
 }
+
+/**
+ * Copies bytes that will be kept for long into memory of their own. A small Buffer from
+ * `Buffer.from`, `concat` or `allocUnsafe` is a view of a shared block of 8 KiB, all of which stays
+ * allocated as long as the view does.
+ */
+export function unpooledCopy(bytes: Uint8Array): Buffer {
+  const copy = Buffer.alloc(bytes.length);
+  copy.set(bytes);
+  return copy;
+}

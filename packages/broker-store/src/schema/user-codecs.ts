@@ -1,6 +1,6 @@
 /* The values of the records of users and quotas (`docs/internals/formats/users.md`). */
 
-import { type WallMs } from '@raftmq/base';
+import { unpooledCopy, type WallMs } from '@raftmq/base';
 import { QUOTA_LIMITS, type QuotaLimit } from '@raftmq/protocol';
 import { type BinaryReader, type BinaryWriter } from './binary.js';
 import { binaryCodec, type Codec } from './kinds.js';
@@ -88,7 +88,7 @@ export const passwordCodec = failingClosed(
     },
     (reader) => ({
       changedAtMs: reader.varint(),
-      ciphertexts: readList(reader, 1, () => reader.bytes()),
+      ciphertexts: readList(reader, 1, () => unpooledCopy(reader.bytes())),
     }),
   ),
 );

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { createPrng, type Prng } from '@raftmq/base';
-import { type MetadataRecord, pendingWork } from '@raftmq/broker-store/schema';
+import { METADATA, type MetadataRecord, pendingWork } from '@raftmq/broker-store/schema';
 import { DELETIONS_MAX, METADATA_BUCKETS, MetadataTable } from './metadata-table.js';
 
 const tracker = { changed: () => undefined, dropped: () => undefined };
@@ -98,5 +98,31 @@ describe('records of several broker groups', () => {
     b.forget(a.forgotten);
     for (const record of all(a)) b.merge(record, 1);
     expect(b.checksums).toEqual(a.checksums);
+  });
+});
+
+describe('a record keeps no more memory alive than its own bytes', () => {
+  const pooled = Buffer.from('a block of the pool').subarray(2, 7);
+  const source = table('broker-b');
+  source.put('topic/T', pooled, 1);
+  const row = source.row('topic/T')!;
+
+  test.each<[string, (to: MetadataTable) => void]>([
+    ['put', (to) => to.put('topic/T', pooled, 1)],
+    ['merged', (to) => to.merge({ ...row.record, value: pooled }, 1)],
+    ['loaded', (to) => to.load(row.key, row.encode())],
+  ])('when it is %s', (_, add) => {
+    const to = table('broker-a');
+    add(to);
+    const value = to.value('topic/T')!;
+    expect([value.toString(), value.buffer.byteLength]).toEqual(['block', 5]);
+  });
+
+  test('when it is a password, whose decoded value has Buffers', () => {
+    const to = table('broker-a');
+    const password = METADATA.encode('password', { changedAtMs: 1, ciphertexts: [pooled] });
+    to.put(METADATA.key('password', 'app', '1'), password, 1);
+    const { ciphertexts } = to.get('password', 'app', '1')!;
+    expect(ciphertexts.map(({ buffer }) => buffer.byteLength)).toEqual([5]);
   });
 });

@@ -1,3 +1,4 @@
+import { unpooledCopy } from '@raftmq/base';
 import {
   BinaryWriter,
   deletionVersion,
@@ -60,14 +61,14 @@ export class MetadataRow<Kind extends MetadataKind = MetadataKind> implements Ro
   #value: MetadataValue<Kind> | undefined;
 
   constructor(record: MetadataRecord, pending: PendingWork, index: number) {
-    const { key, version } = record;
+    const { key, version, deletion, value } = record;
     const salt = nameSalt(key);
     recordHash.ofText(salt, `${version.counter}\n${version.brokerGroup}\n${key}`);
     this.bucket = (salt >>> 0) % METADATA_BUCKETS;
     this.hashHigh = recordHash.high | 0;
     this.hashLow = recordHash.low | 0;
     this.key = ROWS.key('metadata', key);
-    this.record = record;
+    this.record = { key, version, deletion, value: value && unpooledCopy(value) };
     this.kind = (METADATA.parse(key)?.kind ?? null) as Kind | null;
     this.pending = pending;
     this.index = index;
