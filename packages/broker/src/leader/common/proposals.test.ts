@@ -45,11 +45,14 @@ describe('the offsets that sealed messages get', () => {
   test('are right when a topic is deleted twice, and only the first time is applied', () => {
     const tables = new Tables(new MemoryStateStore());
     const offsets = new NextOffsets(tables);
+    const first = new TopicRow(put(1).topic, 0);
     const topic = new TopicRow(put(1).topic, 1);
+    tables.putTopic(first);
     offsets.topicDeleted('T', 1);
     offsets.topicPut(put(1));
     offsets.take('T', 0, 3);
     offsets.topicDeleted('T', 1);
+    tables.deleteTopic(first);
     offsets.forgetTopic('T');
     tables.putTopic(topic);
     tables.queue(topic, 0).endOffset = 3;
@@ -93,4 +96,26 @@ test('a topic counts as changed from a sealed deletion until it is recreated', (
   tables.deleteTopic(first);
   offsets.forgetTopic('T');
   expect(offsets.isUnchanged(create(4), 2)).toBe(true);
+});
+
+describe('no entry remains', () => {
+  test('after the deletion of a topic that does not exist, such as an unused retry topic', () => {
+    const offsets = new NextOffsets(new Tables(new MemoryStateStore()));
+    offsets.topicDeleted('%RETRY%g', 1);
+    expect(offsets.topicCount).toBe(0);
+  });
+
+  test('after a topic was deleted twice, and a late message was sealed', () => {
+    const tables = new Tables(new MemoryStateStore());
+    const offsets = new NextOffsets(tables);
+    const topic = new TopicRow(put(1).topic, 1);
+    tables.putTopic(topic);
+    offsets.topicDeleted('T', 2);
+    offsets.topicDeleted('T', 3);
+    expect(offsets.topicCount).toBe(1);
+    tables.deleteTopic(topic);
+    offsets.forgetTopic('T');
+    offsets.take('T', 0, 1);
+    expect(offsets.topicCount).toBe(0);
+  });
 });

@@ -287,7 +287,7 @@ interface SealedTopic {
   config: TopicConfig | null;
   /** Deletions that are sealed and not applied. */
   deletions: number;
-  /** The index of the last entry with a deletion, even one that found no topic; 0 without one. */
+  /** The index of the last entry with a deletion; 0 without one. */
   readonly deletedAtIndex: number;
   /** Whether the queue count changed, so that in-flight messages may need another queue. */
   moved: boolean;
@@ -300,10 +300,16 @@ interface SealedTopic {
  */
 export class NextOffsets {
   readonly #tables: Tables;
+  /** Only topics that exist, or whose creation or deletion is sealed and not applied. */
   readonly #topics = new Map<string, SealedTopic>();
 
   constructor(tables: Tables) {
     this.#tables = tables;
+  }
+
+  /** The number of topics that have an entry. */
+  get topicCount(): number {
+    return this.#topics.size;
   }
 
   /** Called in a new term, when nothing is sealed but unapplied and the tables are current. */
@@ -372,7 +378,10 @@ export class NextOffsets {
 
   /** A delete-topic command was sealed. */
   topicDeleted(name: string, index: number): void {
-    const deletions = this.#topic(name).deletions + 1;
+    const topic = this.#topic(name);
+    // Apply will find no topic either, so no call of `forgetTopic` would follow.
+    if (topic.config === null) return;
+    const deletions = topic.deletions + 1;
     const absent = { next: [], fresh: true, config: null, moved: false };
     this.#topics.set(name, { ...absent, deletions, deletedAtIndex: index });
   }
@@ -391,7 +400,7 @@ export class NextOffsets {
       const config = this.#tables.topics.get(name)?.config ?? null;
       const fresh = config === null;
       topic = { next: [], fresh, config, deletions: 0, deletedAtIndex: 0, moved: false };
-      this.#topics.set(name, topic);
+      if (config !== null) this.#topics.set(name, topic);
     }
     return topic;
   }
