@@ -30,9 +30,10 @@ export async function collectGarbage(cluster: Cluster, node: ClusterNode): Promi
   // A process that has never collected has no such series, but always one of the second name.
   const series = /gc_duration_seconds_count.*"major"|process_start_time_seconds/;
   const before = await cluster.metricSum(series, [node]);
-  process.kill(pid, 'SIGUSR2');
-  await waitFor(
-    async () => (await cluster.metricSum(series, [node])) > before,
-    `process ${pid} has collected its garbage`,
-  );
+  await waitFor(async () => {
+    if ((await cluster.metricSum(series, [node])) > before) return true;
+    // Repeated, because prom-client counts only the first of the collections in one turn.
+    process.kill(pid, 'SIGUSR2');
+    return false;
+  }, `process ${pid} has collected its garbage`);
 }
