@@ -21,6 +21,8 @@ export const BUDGETS = {
   logRepairTransferPercentMax: 1,
   brokerMemoryMibMax: 475,
   brokerMemoryGrowthPercentMax: 10,
+  churnRoundBytesMax: 256,
+  churnRecordBytesMax: 4_096,
   consoleMemoryMbMax: 200,
   fuzzingHeapGrowthMibMax: 24,
   manyClientsSendMsMax: 1_000,

@@ -23,6 +23,11 @@ interface Program {
 }
 
 const SOAK: Readonly<Record<string, Program>> = {
+  churn: {
+    source: 'soak/churn/main.ts',
+    kind: 'check',
+    summary: 'memory levels off while each kind of resource is created and deleted in a loop',
+  },
   'client-events': {
     source: 'soak/client-events/main.ts',
     kind: 'check',

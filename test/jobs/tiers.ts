@@ -187,6 +187,7 @@ export const WEEKLY: Readonly<Record<string, Row>> = {
   'rust-sdk': ['timed', 15, ...conformance('rust-sdk')],
   'start-scripts': ['untimed', 5, 'packages/start-scripts'],
 
+  'soak-churn': ['timed', 30],
   'soak-client-events-password-change': ['timed', 2],
   'soak-compose-witness': ['timed', 2, 'deploy/compose.witness.yaml'],
   'soak-compose-dashboard': ['timed', 3, 'deploy/dashboard'],
