@@ -38,12 +38,12 @@ function check(mib: number): void {
 }
 
 test('a small heap may grow by a multiple of its size, and a large one by a fraction', () => {
-  check(20);
-  check(30);
+  check(10);
+  check(15);
   check(104);
   check(900);
   check(40);
-  expect(growth).toEqual([300, 50, 30, 300]);
+  expect(growth).toEqual([300, 50, 30, 130]);
 });
 
 test('the young generation is collected after each 8 MiB of log', () => {

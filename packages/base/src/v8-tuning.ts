@@ -33,9 +33,7 @@ export function keepHeapSmall(environment: Environment): void {
 
 const MIB = 1024 * 1024;
 const CHECK_INTERVAL_MS = 5_000;
-/** A heap with no more than this in it may grow by GENEROUS_PERCENT. */
-const SMALL_HEAP_BYTES = 64 * MIB;
-/** How much a heap may grow, buffers outside it included, before it is collected. */
+/** How much a small heap may grow, buffers outside it included, before it is collected. */
 const GENEROUS_PERCENT = 300;
 /**
  * The growth allowed for a larger heap. It must stay below 64 MiB: once buffers alone grow by that
@@ -167,7 +165,7 @@ export class GcTuner {
 
   #setGrowth(usedBytes: number): void {
     const fixedGrowth = Math.max(LEAST_PERCENT, Math.round((100 * GROWTH_BYTES) / usedBytes));
-    const percent = usedBytes <= SMALL_HEAP_BYTES ? GENEROUS_PERCENT : fixedGrowth;
+    const percent = Math.min(GENEROUS_PERCENT, fixedGrowth);
     if (percent === this.#growthPercent) return;
     this.#growthPercent = percent;
     this.#heap.setGrowthPercent(percent);
