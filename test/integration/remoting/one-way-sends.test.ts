@@ -83,6 +83,24 @@ test('a quota slows them down, also if only the leader sees that it is used up',
   expect(await cluster.metricSum(/^raftmq_quota_refused_total/, [leader])).toBeGreaterThan(0);
 });
 
+test('the quota of one topic does not delay another topic on the same connection', async () => {
+  const cluster = await startCluster();
+  for (const topic of [TOPIC, 'orders']) await cluster.createTopic(topic);
+  await cluster.run('quota', 'set', 'topic', TOPIC, '--send-messages', '1');
+  const client = cluster.remoting();
+  sendOneWay(client);
+  const waiting = (): Promise<number> => cluster.metricSum(/^raftmq_one_way_waiting_sends/);
+  await cluster.eventually('they wait', async () => (await waiting()) > 0);
+  await client.send('orders', 'an order');
+  sendOneWay(client, { topic: 'orders' });
+  await cluster.eventually('the orders are stored', async () => {
+    return (await storedCount(client, 'orders')) === 1 + COUNT;
+  });
+  expect(await waiting()).toBeGreaterThan(0);
+  await cluster.run('quota', 'delete', 'topic', TOPIC);
+  await expectStored(cluster, client);
+});
+
 test('a limit that can last for days does not pause the connection', async () => {
   const cluster = await startCluster({ settings: { maxTimers: 1 } });
   await cluster.createTopic(TOPIC);

@@ -39,7 +39,7 @@ const metric = (part: string): unknown =>
     .find(({ name }) => name.includes(part))!
     .read();
 
-/** Each send takes 4 KiB while it waits. */
+/** Each send takes 4 KiB while it waits. Those with a negative number have a topic of their own. */
 async function offer(ids: readonly number[], more: Partial<OneWaySend> = {}): Promise<void> {
   for (const n of ids) {
     const attempt = async (): Promise<AttemptOutcome> => {
@@ -48,12 +48,13 @@ async function offer(ids: readonly number[], more: Partial<OneWaySend> = {}): Pr
       if (outcome === 'stored') stored.push(n);
       return outcome;
     };
-    void sends.store({ connection, sizeBytes: 2 * KIB, user: null, attempt, ...more });
+    const topic = n < 0 ? 'orders' : 'logs';
+    void sends.store({ connection, topic, sizeBytes: 2 * KIB, user: null, attempt, ...more });
   }
   await clock.advance(0);
 }
 
-test('a refusal pauses the connection, costs little while it lasts, and keeps the order', async () => {
+test('a long refusal pauses the connection, costs little while it lasts, and keeps the order', async () => {
   outcomeOf = () => 'retry';
   await offer([0]);
   await offer(numbers(1_000).slice(1));
@@ -73,8 +74,8 @@ test('a send that fails for good delays nothing', async () => {
   expect([stored, connection.holds, metric('dropped')]).toEqual([[1], 0, 1]);
 });
 
-test('sends for another broker group pause their connection only when they are many', async () => {
-  outcomeOf = (n) => (n < 0 ? 'stored' : 'retry-alone');
+test('refused sends delay another topic only when they take the share of their connection', async () => {
+  outcomeOf = (n) => (n < 0 ? 'stored' : 'retry');
   await offer(numbers(50));
   await clock.advance(1_000);
   await offer([-1]);
@@ -89,7 +90,7 @@ test('sends for another broker group pause their connection only when they are m
 });
 
 test('many sends for a dead broker group cost little, and pause no other connection', async () => {
-  outcomeOf = (n) => (n < 0 ? 'stored' : 'retry-alone');
+  outcomeOf = (n) => (n < 0 ? 'stored' : 'retry');
   await offer(numbers(500));
   const other = new Connection();
   await offer([500], { connection: other });
@@ -132,4 +133,70 @@ test('at shutdown, each waiting send gets a last attempt', async () => {
   outcomeOf = (n) => (n < 4 ? 'retry' : 'stored');
   await clock.advance(200);
   expect([stored.length, metric('dropped'), connection.holds]).toEqual([6, 4, 0]);
+});
+
+test('a send that fails late keeps its place before later ones', async () => {
+  let fail!: () => void;
+  const attempt = async (hasWaited: boolean): Promise<AttemptOutcome> => {
+    if (!hasWaited) return new Promise((resolve) => (fail = () => resolve('retry')));
+    stored.push(1);
+    return 'stored';
+  };
+  await offer([1], { attempt });
+  outcomeOf = () => 'retry';
+  await offer([2]);
+  outcomeOf = () => 'stored';
+  await offer([3]);
+  fail();
+  await clock.advance(0);
+  await clock.advance(200);
+  expect(stored).toEqual([1, 2, 3]);
+});
+
+test('a small send does not overtake a large one that a quota refuses', async () => {
+  let tokens = 0;
+  for (const n of numbers(20)) {
+    const cost = n % 4 === 0 ? 5 : 1;
+    const attempt = (): Promise<AttemptOutcome> | 'retry' => {
+      if (tokens < cost) return 'retry';
+      tokens -= cost;
+      stored.push(n);
+      return Promise.resolve('stored');
+    };
+    void sends.store({ connection, topic: 'logs', sizeBytes: 1, user: null, attempt });
+    tokens = 3;
+  }
+  for (; stored.length < 20; tokens += 7) await clock.advance(100);
+  expect(stored).toEqual(numbers(20));
+});
+
+test('refusals for many topics cost a bounded number of attempts, and pause the connection', async () => {
+  outcomeOf = () => 'retry';
+  for (const n of numbers(50)) await offer([n], { topic: `logs-${n}` });
+  attempts = 0;
+  await clock.advance(1_000);
+  expect([attempts, connection.holds]).toEqual([170, 1]);
+  outcomeOf = () => 'stored';
+  await clock.advance(200);
+  expect([stored.length, connection.holds]).toEqual([50, 0]);
+});
+
+test('many connections are paused before their sends fill the memory', async () => {
+  outcomeOf = () => 'retry';
+  for (const n of numbers(100)) {
+    const one = new Connection();
+    while (one.holds === 0) await offer([n], { connection: one });
+  }
+  expect(metric('dropped')).toBe(0);
+});
+
+test('a backlog ends although its producer is faster than a batch', async () => {
+  const memory = { sendBytesMax: 1_024 * 4_096 * KIB, lacks: () => false };
+  sends = new OneWaySends({ memory, draining: () => false, clock });
+  outcomeOf = () => 'retry';
+  await offer(numbers(1_000));
+  let holds = 0;
+  outcomeOf = () => ((holds = connection.holds), 'stored');
+  await clock.advance(200);
+  expect([stored.length, holds, connection.holds]).toEqual([1_000, 1, 0]);
 });

@@ -84,6 +84,8 @@ export interface Call {
   readonly deadlineMs: number;
   /** Set once the request is admitted as a send. */
   send: Send | null;
+  /** Set when a one-way send has a transient failure, before its response resolves. */
+  isRefused?: boolean;
   /** Only a large send has one. */
   readonly slicer?: Slicer;
 }

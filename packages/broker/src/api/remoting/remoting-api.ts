@@ -53,7 +53,7 @@ import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { PEER_SERVICE } from '../../cluster/peers/peer-calls.js';
 import { countCall, countRefusedEarly, countResponse } from '../common/api-probe.js';
 import { reportFailure } from '../common/services.js';
-import { type AttemptOutcome } from '../common/one-way-sends.js';
+import { type AttemptOutcome, type OneWaySend } from '../common/one-way-sends.js';
 import { OVERLOAD_TEXT, type Send, type SendOutcome } from '../common/overload.js';
 import { QuotaExceeded } from '../quota/tenants.js';
 import {
@@ -209,17 +209,16 @@ export class RemotingApi {
   /** @returns a response that nobody reads */
   async #storeOneWay(first: Call, connection: RemotingConnection): Promise<LeaderResponse> {
     const { oneWaySends, clock } = this.#services;
-    const attempt = async (hasWaited: boolean): Promise<AttemptOutcome> => {
+    const attempt: OneWaySend['attempt'] = (hasWaited) => {
       const deadlineMs = clock.wallMs() + TIMEOUT_MS;
-      const call: Call = hasWaited ? { ...first, deadlineMs, send: null } : first;
-      const response = await this.#respond(call, connection, hasWaited);
-      if (response.envelope?.isTransient !== true)
-        return ['stored', 'slave-timeout'].includes(outcomeOf(response)) ? 'stored' : 'failed';
-      const isBusy = response.code === responseCode.SYSTEM_BUSY;
-      return !isBusy && call.send?.isForOtherGroup === true ? 'retry-alone' : 'retry';
+      const call: Call = hasWaited ? { ...first, deadlineMs, send: null, isRefused: false } : first;
+      const response = this.#respond(call, connection, hasWaited);
+      return call.isRefused === true ? 'retry' : response.then(attemptOutcomeOf);
     };
-    const { sizeBytes } = first.request;
-    await oneWaySends.store({ connection, sizeBytes, user: shareUserOf(first.caller), attempt });
+    const { sizeBytes, fields } = first.request;
+    const topic = fields['b'] ?? fields['topic'] ?? '';
+    const user = shareUserOf(first.caller);
+    await oneWaySends.store({ connection, topic, sizeBytes, user, attempt });
     return SUCCESS;
   }
 
@@ -279,8 +278,10 @@ export class RemotingApi {
       response = failureResponse(failure);
       if (failure instanceof QuotaExceeded && failure.limit.startsWith('consume'))
         response = { ...response, code: responseCode.FLOW_CONTROL };
-      if (this.#isOneWaySend(call.request) && isTransient(failure))
+      if (this.#isOneWaySend(call.request) && isTransient(failure)) {
+        call.isRefused = true;
         response = { ...response, envelope: { isTransient: true } };
+      }
     } finally {
       if (isCounted) services.quotas.writes.inFlight.add(user, -1);
       if (hasCapacity) services.memory.leave(sizeBytes, user);
@@ -477,6 +478,11 @@ function outcomeOf({ code, remark }: FrameContent): SendOutcome {
   if (code === responseCode.SUCCESS || code === responseCode.SLAVE_NOT_AVAILABLE) return 'stored';
   if (code === responseCode.FLUSH_SLAVE_TIMEOUT) return 'slave-timeout';
   return remark === OVERLOAD_TEXT ? 'overloaded' : 'failed';
+}
+
+function attemptOutcomeOf(response: LeaderResponse): AttemptOutcome {
+  if (response.envelope?.isTransient === true) return 'retry';
+  return ['stored', 'slave-timeout'].includes(outcomeOf(response)) ? 'stored' : 'failed';
 }
 
 function wrap(response: LeaderResponse): Wrapped {
