@@ -81,7 +81,7 @@ export class ClusterNode {
   /** Set before the first start, to run only some nodes of a cluster as processes. */
   isInProcess: boolean;
   /** In-process only, set before a start: a disk that holds the CommitLog and `otherBytes`. */
-  disk: { totalBytes: number; otherBytes?: number } | null = null;
+  disk: { totalBytes: number; otherBytes?: number; inodes?: DiskUsage['inodes'] } | null = null;
 
   readonly #options: RunOptions;
   #server: Broker | Namesrv | null = null;
@@ -289,7 +289,7 @@ export class ClusterNode {
   }
 
   async #diskUsage(): Promise<DiskUsage> {
-    const { totalBytes, otherBytes = 0 } = this.disk!;
+    const { totalBytes, otherBytes = 0, inodes } = this.disk!;
     const usedBytes = ['commitlog', 'archive']
       .map((name) => join(this.dataDir, name))
       .flatMap((path) =>
@@ -297,7 +297,7 @@ export class ClusterNode {
       )
       .map((path) => statSync(path, { throwIfNoEntry: false })?.size ?? 0)
       .reduce((total, sizeBytes) => total + sizeBytes, otherBytes);
-    return { usedBytes, totalBytes, freeBytes: totalBytes - usedBytes };
+    return { usedBytes, totalBytes, freeBytes: totalBytes - usedBytes, ...(inodes && { inodes }) };
   }
 }
 

@@ -34,6 +34,26 @@ test('a backlog that fills the disk stops only its topic, in both protocols, unt
   });
 });
 
+test('a disk without free inodes warns, refuses sends and deletes nothing, until files are deleted', async () => {
+  const { cluster, broker, filler } = await startWithDisks(1024 * MIB);
+  await filler.admin.settings.set('diskRetention', 'all');
+  while (filler.sent < 16) await filler.send();
+  const useInodes = (used: number): void =>
+    void (broker.disk = { totalBytes: 1024 * MIB, inodes: { used, total: 1_000 } });
+  useInodes(800);
+  expect(await filler.finding('inodes-low')).toMatchObject({ parameters: { usedPercent: '80' } });
+  expect([await broker.metric('raftmq_disk_inodes_low'), await filler.send()]).toEqual([1, null]);
+  useInodes(1_000);
+  expect((await filler.finding('disk-full')).what).toContain('inode usage');
+  expect(await filler.send()).toContain('inodes');
+  await followAdvice(cluster, 'disk-full', {
+    says: 'delete small files of other programs',
+    action: () => useInodes(100),
+    request: filler.request,
+  });
+  expect([await filler.minOffset(), await broker.metric('raftmq_disk_inodes_low')]).toEqual([0, 0]);
+});
+
 test('a master refuses sends while its backlog fills the smaller disk of its slave', async () => {
   const { cluster, filler } = await startWithDisks(1024 * MIB, { pair: 'ASYNC_MASTER' });
   while (filler.sent < 58) await filler.send();

@@ -52,6 +52,8 @@ export interface DiskUsage {
   readonly freeBytes: number;
   /** `usedBytes + freeBytes`. */
   readonly totalBytes: number;
+  /** Absent if the file system has no fixed number of them, like btrfs and NTFS. */
+  readonly inodes?: { readonly used: number; readonly total: number };
 }
 
 /** One open file. Calls may overlap; writes to overlapping ranges must not. */

@@ -91,6 +91,19 @@ describe('nodeDisk', () => {
     await expect(nodeDisk.usage(join(directory, 'none'))).rejects.toMatchObject({ code: 'ENOENT' });
   });
 
+  it.each([
+    ['ext4', 100, 25, { used: 75, total: 100 }],
+    ['one without inodes', 0, 0, undefined],
+    ['one with made-up numbers', 999, 1_000_000, undefined],
+    ['one that creates files without a free inode', 100, 0, undefined],
+  ])('reports inodes only where they are limited: %s', async (_, files, ffree, inodes) => {
+    const stats = { bsize: 1, blocks: 2, bfree: 1, bavail: 1, files, ffree };
+    const statfs = jest.spyOn(fs.promises, 'statfs').mockResolvedValue(stats as fs.StatsFs);
+    const usage = await nodeDisk.usage(directory);
+    statfs.mockRestore();
+    expect(usage.inodes).toEqual(inodes);
+  });
+
   it('counts as df does, without the space reserved for root', async () => {
     // 500 GB with 5 % for root, of which 450 GB are used: df says 95 %, and 25 GB are free.
     const stats = { bsize: 1e6, blocks: 500_000, bfree: 50_000, bavail: 25_000 };

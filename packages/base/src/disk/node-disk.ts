@@ -55,9 +55,22 @@ export const nodeDisk: Disk = {
     const stats = await fs.promises.statfs(path);
     const usedBytes = (stats.blocks - stats.bfree) * stats.bsize;
     const freeBytes = stats.bavail * stats.bsize;
-    return { usedBytes, freeBytes, totalBytes: usedBytes + freeBytes };
+    const space = { usedBytes, freeBytes, totalBytes: usedBytes + freeBytes };
+    const { files: total, ffree: free } = stats;
+    // File systems without a limit report no inodes, more free ones than all, or never a free one.
+    const hasLimit = total > 0 && free <= total && (free > 0 || (await refusesCreation(path)));
+    return hasLimit ? { ...space, inodes: { used: total - free, total } } : space;
   },
 };
+
+async function refusesCreation(directory: string): Promise<boolean> {
+  try {
+    await fs.promises.rmdir(await fs.promises.mkdtemp(`${directory}/.inode-`));
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'ENOSPC';
+  }
+}
 
 class NodeDiskFile implements DiskFile {
   readonly path: string;

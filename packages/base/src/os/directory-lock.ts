@@ -119,7 +119,7 @@ const REASONS: Readonly<Record<string, string>> = {
   EACCES: 'permission denied',
   EPERM: 'permission denied',
   EROFS: 'its file system is read-only',
-  ENOSPC: 'its disk is full',
+  ENOSPC: 'its disk is full, or has no free inodes',
   ENOTDIR: 'a part of the path is not a directory',
   EEXIST: 'the path is a broken symbolic link',
   ENOENT: 'the directory cannot be created',

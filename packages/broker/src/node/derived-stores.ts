@@ -1,4 +1,11 @@
-import { isMqError, type MqError, nodeDisk, type Lifecycle, type Logger } from '@raftmq/base';
+import {
+  isMqError,
+  type MqError,
+  nodeDisk,
+  type Disk,
+  type Lifecycle,
+  type Logger,
+} from '@raftmq/base';
 import {
   FileConsumeQueueStore,
   KvStateStore,
@@ -23,6 +30,8 @@ interface Stores {
 }
 
 interface DerivedStoresOptions {
+  /** For the ConsumeQueues. */
+  readonly disk: Disk;
   readonly dataDir: string;
   /** See `RocksDbOptions`. */
   readonly writeBufferBytes: number;
@@ -56,7 +65,7 @@ export async function openDerivedStores(
     let stateStore: KvStateStore | undefined;
     try {
       consumeQueues = await FileConsumeQueueStore.open({
-        disk: nodeDisk,
+        disk: options.disk,
         directory,
         onReadFailure,
       });

@@ -57,6 +57,7 @@ import { memoryBudget } from '../config/memory-budget.js';
 import { startGroupClock } from '../state/start-clock.js';
 import { HANGING_MS } from '../maintenance/health/disk-findings.js';
 import { DiskLatency } from '../maintenance/health/disk-latency.js';
+import { type InodeWait } from '../maintenance/health/inode-wait.js';
 import { type SmallFile } from '../maintenance/damage/scrub-targets.js';
 import { SnapshotWriter } from '../maintenance/damage/snapshot-writer.js';
 import { StorageFaults } from '../maintenance/damage/storage-faults.js';
@@ -81,6 +82,8 @@ import { type NodeContext } from './context.js';
 export interface ReplicaOptions extends NodeContext {
   readonly authorizer: Authorizer;
   readonly tls: NodeTls;
+  /** Its disk is for the files whose failure would stop the process. */
+  readonly inodes: InodeWait;
   /** Ascending by id; empty for a group of one. */
   readonly peers: readonly Peer[];
   /** See `AddressWatch.hintsOf`. */
@@ -148,7 +151,7 @@ export interface Replica {
  *   VERSION_UNSUPPORTED, DISK_FAILED
  */
 export async function openReplica(given: ReplicaOptions): Promise<Replica> {
-  const { settings, groupClock: clock, logger, lifecycle } = given;
+  const { settings, groupClock: clock, logger, lifecycle, inodes } = given;
   const { dataDir, cluster, brokerGroup: group, nodeId } = settings;
   const lock = await lockDataDirectory(dataDir);
   lifecycle.opened('data directory lock', () => lock.release());
@@ -192,7 +195,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const installDirectory = `${dataDir}/install`;
   const inbox = await InstallInbox.open({ disk: nodeDisk, directory: installDirectory, logger });
   lifecycle.opened('snapshot inbox', () => inbox.close());
-  const diskLatency = new DiskLatency(nodeDisk, systemClock);
+  const diskLatency = new DiskLatency(inodes.disk, systemClock);
   const log = await inbox.openLog({
     disk: diskLatency.disk,
     directory: `${dataDir}/commitlog`,
@@ -251,6 +254,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const isOff = sendDedupWindowMs === 0 || maxSendDedupEntries === 0;
   const budget = memoryBudget(settings);
   const { consumeQueues, stateStore, state } = await openDerivedStores({
+    disk: inodes.disk,
     writeBufferBytes: budget.stateBufferBytes,
     dataDir,
     hasPeers,
@@ -274,7 +278,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     },
   });
   await new Slicer(clock).run(startGroupClock(clock, state, log));
-  const dataFormat = new DataFormat(nodeDisk, dataDir, identity);
+  const dataFormat = new DataFormat(inodes.disk, dataDir, identity);
   lifecycle.opened('format version', () => dataFormat.close());
   await dataFormat.raise(state.tables.shared.formatVersion);
   state.onFormat.add((version) => void dataFormat.raise(version).catch(onFatal));
@@ -310,6 +314,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     clock,
     logger,
     settings,
+    beforeWrite: () => inodes.untilFree(),
     saved: () => peerRegistry.advanceCopyMarker(),
     onFatal,
   });
@@ -431,7 +436,7 @@ export function dataClaimOf({ identity, state, peerRegistry, log, term }: Replic
 async function openManifest(options: ReplicaOptions, isKnown: boolean): Promise<BootManifest> {
   const { settings, logger, lifecycle } = options;
   const manifest = await BootManifest.open({
-    disk: nodeDisk,
+    disk: options.inodes.disk,
     directory: `${settings.dataDir}/raft`,
     logger,
     isKnown,
@@ -468,7 +473,7 @@ async function openPeerRegistry(
 ): Promise<PeerRegistry> {
   const { settings, peers, logger, lifecycle, onFatal } = options;
   const peerRegistry = await PeerRegistry.open({
-    disk: nodeDisk,
+    disk: options.inodes.disk,
     directory: `${settings.dataDir}/raft`,
     logger,
     peers: peers.map((peer) => peer.nodeId).filter((id) => id !== settings.nodeId),

@@ -406,6 +406,7 @@ export class Servers {
       joinsAfter: () => metadataSync.waitsFor,
       knowsUsers: () => authorizer.isReady,
       diskRefusing: () => disk.refusing,
+      lacksOnlyInodes: () => disk.lacksOnlyInodes,
       draining: this.#parts.draining,
       lagEntriesMax: settings.maxReadyLagEntries,
     });
@@ -618,6 +619,8 @@ export class Servers {
         ...retention.loop.outlook,
         diskRetention: retention.limits.current.diskRetention,
         refused: [...retention.disks.refusedTopics.values()],
+        inodes: disk.inodes,
+        lacksOnlyInodes: disk.lacksOnlyInodes,
         isSlavePaused: replica.driver.ignoresAppends,
         fullReplicas: messaging.role.writable ? retention.disks.fullReplicas : [],
       },

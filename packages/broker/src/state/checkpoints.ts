@@ -21,6 +21,8 @@ export interface CheckpointsOptions {
     StateSettings,
     'sendDedupWindowMs' | 'maxSendDedupEntries' | 'sendDedupRebuildBytes'
   >;
+  /** Awaited before the state store writes, which cannot be repeated after a failure. */
+  readonly beforeWrite?: () => Promise<unknown>;
   /** Called after each checkpoint is in the state store. */
   readonly saved?: () => void;
   /** Called if a checkpoint fails. It must stop the process, or call `abandon`. */
@@ -159,6 +161,7 @@ export class Checkpoints {
     await consumeQueues.flush();
     const cold = await new Slicer(clock).run(capture.cold);
     const rows = await new Slicer(clock).run(capture.rows);
+    if (this.#options.beforeWrite !== undefined) await this.#options.beforeWrite();
     if (this.#isAbandoned) return;
     await stateStore.save(capture.appliedIndex, rows, cold);
     this.#savedIndex = capture.appliedIndex;
@@ -198,6 +201,7 @@ export class Checkpoints {
    */
   async #flush(): Promise<void> {
     const { stateStore, clock } = this.#options;
+    if (this.#options.beforeWrite !== undefined) await this.#options.beforeWrite();
     await stateStore.flush();
     this.#flushedAtMs = clock.monotonicMs();
     this.#durableIndex = this.#savedIndex;

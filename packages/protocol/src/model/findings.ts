@@ -14,6 +14,7 @@ export const FINDING_PARAMETERS = {
   'disk-full': [],
   draining: [],
   'disk-filling': ['usedPercent'],
+  'inodes-low': ['usedPercent'],
   'disk-held': ['topic', 'groups'],
   'topic-refused': ['topic', 'groups'],
   'disk-full-soon': ['time'],

@@ -22,6 +22,7 @@ interface GroupDisksOptions {
     readonly totalBytes: number;
     readonly freeBytes: number;
     readonly usedPercent: number;
+    readonly lacksOnlyInodes?: boolean;
   };
   /** The size of the log and of the local archive files. */
   readonly storeBytes: () => number;
@@ -106,13 +107,18 @@ export class GroupDisks {
     const atMs = clock.monotonicMs();
     const isFull = disk.refusal !== null;
     this.own = this.#measure();
-    this.#ownRefusal = disk.refusal && diskFull(disk.refusal.message, this.#unreachable);
+    this.#ownRefusal =
+      disk.refusal &&
+      (disk.lacksOnlyInodes === true
+        ? disk.refusal
+        : diskFull(disk.refusal.message, this.#unreachable));
     const space = isFull || isShort(this.own) ? this.own : null;
     const level = space && `${isFull} ${Math.floor(disk.usedPercent)}`;
     const isRepeated = level !== null && atMs - this.#reported.atMs >= REPORT_INTERVAL_MS;
     if (isRepeated || level !== this.#reported.level) {
       this.#reported = { atMs, level };
-      send({ nodeId, isFull, isLog: isFilledByStore(this.own), space });
+      const isLog = isFilledByStore(this.own) && disk.lacksOnlyInodes !== true;
+      send({ nodeId, isFull, isLog, space });
     }
     if (this.#reports.size > 0) this.#decide();
     this.#refuseTopics(false);

@@ -10,6 +10,8 @@ import {
   type Holder,
 } from '../../leader/retention/disk-outlook.js';
 import { type DiskLatency } from './disk-latency.js';
+import { type Level } from './disk-watermark.js';
+import { INODE_REMEDY } from './inode-wait.js';
 
 /** The alert rules in `deploy/prometheus` have the same limits. */
 const SLOW_SYNC_MS = 200;
@@ -24,10 +26,14 @@ export interface DiskVitals extends DiskOutlook {
   readonly refused: readonly Holder[];
   /** Whether this slave copies nothing for lack of space. */
   readonly isSlavePaused: boolean;
+  /** See `DiskWatermark`. */
+  readonly inodes?: Level;
+  readonly lacksOnlyInodes?: boolean;
 }
 
 /** The remedy for a disk that is full or nearly full. */
 export function diskRemedy(disk: DiskVitals | undefined, isFull = false): string {
+  if (disk?.lacksOnlyInodes === true) return INODE_REMEDY;
   if (disk?.isFilledByOthers === true)
     return 'enlarge the disk, or delete other files on it: the stored messages are too small to free enough space';
   if (disk?.diskRetention === 'off')
@@ -42,6 +48,11 @@ export function diskRemedy(disk: DiskVitals | undefined, isFull = false): string
 /** Why the disk fills, when it will be full, and what was lost. */
 export function* diskFindings(disk: DiskVitals, isFull: boolean): Iterable<HealthFinding> {
   const { fullInMs, largest, lostTopics, fullReplicas, diskRetention } = disk;
+  if (disk.inodes?.isLow === true) {
+    const usedPercent = Math.floor(disk.inodes.usedPercent);
+    const what = `${usedPercent} % of the inodes of the disk are in use`;
+    yield finding('inodes-low', { usedPercent }, what, INODE_REMEDY);
+  }
   if (fullReplicas.length > 0 && !isFull) {
     const nodeIds = fullReplicas.join(', ');
     yield finding(

@@ -57,6 +57,7 @@ const OWN_CODES: ReadonlySet<FindingCode> = new Set<FindingCode>([
   // Machine
   'disk-full',
   'disk-filling',
+  'inodes-low',
   'disk-slow',
   'disk-hanging',
   'disk-error',

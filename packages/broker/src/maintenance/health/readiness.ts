@@ -32,6 +32,7 @@ export interface ReadinessSource {
   /** False while access control refuses all clients. Default: true. */
   readonly knowsUsers?: () => boolean;
   readonly diskRefusing: () => boolean;
+  readonly lacksOnlyInodes?: () => boolean;
   readonly draining: () => boolean;
   readonly lagEntriesMax: number;
 }
@@ -170,7 +171,7 @@ export class Readiness {
     if (diskRefusing())
       reasons.push({
         reason: 'disk-full',
-        detail: 'disk usage is above diskRefusePercent; sends are refused',
+        detail: `${this.#source.lacksOnlyInodes?.() === true ? 'inode' : 'disk'} usage is above diskRefusePercent; sends are refused`,
       });
     if (draining()) reasons.push({ reason: 'draining', detail: 'the process is stopping' });
     return reasons;

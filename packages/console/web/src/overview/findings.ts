@@ -10,8 +10,8 @@ const WAIT = [
   '请等待，期间不要停止其他副本。',
 ] as const;
 const FREE_SPACE = [
-  'Enlarge the disk, or consume or purge the oldest messages. To delete them even if they are unconsumed, set diskRetention to all.',
-  '请扩容磁盘，或消费、清除最早的消息。如需连同未消费的消息一起删除，请将 diskRetention 设为 all。',
+  'Enlarge the disk, or consume or purge the oldest messages. To delete them even if they are unconsumed, set diskRetention to all. If the disk lacks inodes, delete small files of other programs instead.',
+  '请扩容磁盘，或消费、清除最早的消息。如需连同未消费的消息一起删除，请将 diskRetention 设为 all。如果缺少的是 inode，请改为删除其他程序的小文件。',
 ] as const;
 const CATCH_UP = [
   'Enlarge the disk, or let the consumers catch up, so that retention can free space.',
@@ -52,6 +52,10 @@ const PROBLEMS: Texts = {
   ],
   draining: ['The replica is stopping.', '副本正在停止。'],
   'disk-filling': ['The disk is {{usedPercent}}% full.', '磁盘已使用 {{usedPercent}}%。'],
+  'inodes-low': [
+    '{{usedPercent}}% of the inodes of the disk are in use.',
+    '磁盘的 inode 已使用 {{usedPercent}}%。',
+  ],
   'disk-held': [
     'Unconsumed messages of topic {{topic}} keep retention from freeing disk space.',
     '主题 {{topic}} 有未消费的消息，因此无法释放磁盘空间。',
@@ -460,6 +464,10 @@ const REMEDIES: Texts = {
   'disk-full': FREE_SPACE,
   draining: WAIT,
   'disk-filling': CATCH_UP,
+  'inodes-low': [
+    'Delete small files of other programs on that file system, or give it more inodes.',
+    '请删除该文件系统上其他程序的小文件，或为其增加 inode。',
+  ],
   'disk-held': [
     'Start or repair its consumers, or enlarge the disk.',
     '请启动或修复其消费者，或扩容磁盘。',
