@@ -29,7 +29,7 @@ const SECTIONS: readonly (readonly [title: string, names: RegExp, intro?: string
     'NameServers export the metrics of connections and of denied requests too.',
   ],
   ['Users', /^raftmq_users(_|$)/],
-  ['Audit log and quotas', /^raftmq_(audit|quota|share)_/],
+  ['Audit log and quotas', /^raftmq_(audit|log_dropped|quota|share)_/],
   ['Replication', /^raftmq_(raft|clock|group_clock)_/],
   ['Sending', /^raftmq_(send|messages)_/],
   ['Consuming', /^raftmq_(delivery|dead|lite|offset|poll|pull|shared|consumer)_/],

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { MqError, silentLogger, type Clock } from '@raftmq/base';
+import { flushOutputs, MqError, silentLogger, type Clock } from '@raftmq/base';
 import { AuditLog } from './audit-log.js';
 import { INTERNAL_CALLER } from './caller.js';
 
@@ -113,12 +113,13 @@ test('the last changes survive restarts, a rotation and a line that was cut off'
   expect(readFileSync(join(directory, 'changes.jsonl'), 'utf8').split('\n')).toHaveLength(5);
 });
 
-test('the file can be rotated, and a failed write is counted without failing the request', () => {
+test('the file can be rotated, and a failed write is counted without failing the request', async () => {
   expect(() => open(join(directory, 'missing', 'audit.log'))).toThrow('cannot write auditLogFile');
   const file = join(directory, 'audit.log');
   const log = open(file);
   renameSync(file, `${file}.1`);
   log.changed(admin, { resource: 'Topic:t', details: { queues: 4, type: '' } }, SUCCESS);
+  await flushOutputs();
   expect(JSON.parse(readFileSync(file, 'utf8'))).toMatchObject({
     time: '1970-01-01T00:00:01.000Z',
     nodeId: 2,
@@ -128,6 +129,7 @@ test('the file can be rotated, and a failed write is counted without failing the
   rmSync(file);
   mkdirSync(file);
   log.changed(admin, { resource: 'Topic:t' }, SUCCESS);
+  await flushOutputs();
   const failures = log.metrics().find(({ name }) => name.includes('write_failures'))!;
   expect([failures.read(), log.events().length]).toEqual([1, 2]);
 });

@@ -10,11 +10,13 @@
 import { appendFileSync } from 'node:fs';
 import {
   errorText,
+  fileOutput,
   LogRateLimiter,
   MqError,
   subject,
   text,
   type Clock,
+  type LineOutput,
   type Logger,
   type ProbedMetric,
 } from '@raftmq/base';
@@ -108,6 +110,7 @@ export class AuditLog {
   >;
   readonly #written = { change: 0, refusal: 0 };
   readonly #failureLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
+  readonly #file: LineOutput | null;
   #journal: ChangeJournal | null = null;
   #sequence = 0;
   #writeFailures = 0;
@@ -141,6 +144,8 @@ export class AuditLog {
         { cause },
       );
     }
+    const onError = (error: unknown, events: number): void => this.#failed(error, events);
+    this.#file = file === '' ? null : fileOutput('auditLogFile', file, { mode: 0o600, onError });
   }
 
   /** Loads the changes from before the last restart, and stores further ones. Call it first. */
@@ -268,7 +273,7 @@ export class AuditLog {
   }
 
   #write(content: EventContent, count: number): void {
-    const { clock, file, node } = this.#options;
+    const { clock, node } = this.#options;
     const timeMs = clock.wallMs();
     this.#sequence = Math.max(this.#sequence + 1, Math.floor(timeMs) * 1_000);
     const event = { timeMs, sequence: this.#sequence, ...content, count };
@@ -280,10 +285,9 @@ export class AuditLog {
     else if (content.result === 'refused') this.#logger.warn(fields, 'call refused');
     else this.#logger.warn(fields, 'call would be refused');
     if (kind === 'change') this.#store(() => this.#journal?.append(event));
-    if (file === '') return;
+    if (this.#file === null) return;
     const line = JSON.stringify({ time: new Date(timeMs), ...node, ...content, count });
-    // The file is opened for each event, so that it can be rotated without a signal.
-    this.#store(() => appendFileSync(file, `${line}\n`, { mode: 0o600 }));
+    this.#file.write(`${line}\n`, 'audit');
   }
 
   /** A full disk must not fail the requests that would free space. */
@@ -291,10 +295,14 @@ export class AuditLog {
     try {
       write();
     } catch (error) {
-      this.#writeFailures++;
-      const suppressed = this.#failureLimiter.pass(this.#options.clock.monotonicMs());
-      if (suppressed !== null)
-        this.#logger.error({ error: errorText(error), suppressed }, 'failed to store audit event');
+      this.#failed(error, 1);
     }
+  }
+
+  #failed(error: unknown, events: number): void {
+    this.#writeFailures += events;
+    const suppressed = this.#failureLimiter.pass(this.#options.clock.monotonicMs());
+    if (suppressed !== null)
+      this.#logger.error({ error: errorText(error), suppressed }, 'failed to store audit event');
   }
 }

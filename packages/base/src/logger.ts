@@ -1,5 +1,7 @@
 import { pino } from 'pino';
+import { onLinesDropped, type LineKind } from './line-output.js';
 import { logText } from './log-text.js';
+import { standardOutput } from './os/outputs.js';
 import { RingQueue } from './ring-queue.js';
 
 /** Values that travel with a log line. Never bodies, credentials or keys. */
@@ -21,8 +23,6 @@ export interface Logger {
 
 export type LogLevel = 'fatal' | 'error' | 'warn' | 'info' | 'debug' | 'silent';
 
-/** The most bytes buffered while stderr is not writable. Further lines are dropped. */
-const UNWRITTEN_BYTES_MAX = 1024 * 1024;
 /** The characters of the log that this thread keeps for a debug bundle. */
 const RECENT_LENGTH_MAX = 1024 * 1024;
 
@@ -41,26 +41,38 @@ export function recentLogLines(): readonly string[] {
   return Array.from({ length: recent.size }, (_, i) => recent.at(i)!);
 }
 
+/** The latest logger of this thread, at a level that `logLevel` does not change. */
+let reporter: Logger | null = null;
+let isReporting = false;
+
+onLinesDropped.add((output, { log, audit, essential }) => {
+  if (reporter === null) createLogger({ level: 'error', format: 'text' });
+  isReporting = true;
+  reporter!.error({ output, lines: log + essential, auditEvents: audit }, 'log lines dropped');
+  isReporting = false;
+});
+
 /**
- * Creates a logger that writes to stderr, leaving stdout for data. Write errors (a full disk, a
- * closed terminal) are ignored. Its `level` may be changed at any time.
+ * Creates a logger that writes to stderr, leaving stdout for data. It never blocks or throws; see
+ * `LineOutput`. Its `level` may be changed at any time. A child with the field `audit: true` writes
+ * audit events.
  */
 export function createLogger(options: {
   readonly level: LogLevel;
   readonly format: 'text' | 'json';
   readonly fields?: LogFields;
-  /** Also receives every line, as it is written. Must not throw. */
-  readonly copy?: ((line: string) => void) | undefined;
+  /** Also receives every line. Must not throw or block. */
+  readonly copy?: ((line: string, kind: LineKind) => void) | undefined;
 }): Logger & { level: string } {
-  const stderr = pino.destination({ fd: 2, sync: true, maxLength: UNWRITTEN_BYTES_MAX });
-  stderr.on('error', () => undefined);
+  const stderr = standardOutput('stderr');
   const write = (json: string): void => {
     const line = options.format === 'json' ? json : logText(json);
-    stderr.write(line);
+    const kind = kindOf(json);
+    stderr.write(line, kind);
     keepLogLine(json);
-    options.copy?.(line);
+    options.copy?.(line, kind);
   };
-  return pino(
+  const logger = pino(
     {
       level: options.level,
       base: { ...options.fields },
@@ -69,6 +81,14 @@ export function createLogger(options: {
     },
     { write },
   );
+  reporter = logger.child({}, { level: 'error' });
+  return logger;
+}
+
+/** Quotes in values are escaped, so a value cannot pass for these fields. */
+function kindOf(json: string): LineKind {
+  if (isReporting || json.startsWith('{"level":"fatal"')) return 'essential';
+  return json.includes('"audit":true') ? 'audit' : 'log';
 }
 
 /** Drops everything: for tests and for the simulator. */

@@ -2,11 +2,14 @@ import { parentPort, workerData } from 'node:worker_threads';
 import {
   createLogger,
   errorText,
+  flushOutputs,
   GcTuner,
   isMqError,
   logUnknownVariables,
+  standardOutput,
   stopSignal,
   VERSION,
+  type LineKind,
   type Logger,
 } from '@raftmq/base';
 import { readCommandLine, type CommandLine } from '@raftmq/base/command-line';
@@ -50,7 +53,7 @@ export async function main(argv: readonly string[]): Promise<number> {
     groups = settingsOfGroups(command.settings);
   } catch (error) {
     if (!isMqError(error)) throw error;
-    process.stderr.write(`raftmq broker: ${error.message}\n`);
+    standardOutput('stderr').write(`raftmq broker: ${error.message}\n`, 'essential');
     return EXIT_USAGE;
   }
   sizeThreadPool(groups.length);
@@ -61,14 +64,14 @@ export async function main(argv: readonly string[]): Promise<number> {
     : runOnThreads(__filename, orders, stopSignal());
 }
 
-/** Takes effect only if nothing has used the thread pool yet. */
-function sizeThreadPool(groups: number): void {
+/** Takes effect only if nothing has used the thread pool yet, as a line that is written to a file does. */
+export function sizeThreadPool(groups: number): void {
   process.env['UV_THREADPOOL_SIZE'] ??= String(THREADS_PER_GROUP * groups);
 }
 
 /** What `mqbroker` adds to a replica. */
 interface RunHooks {
-  readonly copyLog?: (line: string) => void;
+  readonly copyLog?: (line: string, kind: LineKind) => void;
   /** Default: RAFTMQ_ADMIN_PASSWORD. */
   readonly adminPassword?: string | undefined;
   /** Also called after the replica has reopened its data, as for a snapshot install. */
@@ -80,7 +83,8 @@ interface RunHooks {
 }
 
 /**
- * Like {@link main}, for one broker group whose settings are already loaded and checked.
+ * Like {@link main}, for one broker group whose settings are already loaded and checked. Call
+ * {@link sizeThreadPool} first.
  * @param signalled resolves with the name of the signal that stops the replica
  */
 export function runBroker(
@@ -88,7 +92,6 @@ export function runBroker(
   signalled: Promise<string>,
   hooks: RunHooks,
 ): Promise<number> {
-  sizeThreadPool(1);
   return run({ ...spec, settings: settingsOfGroups(spec.settings)[0]! }, signalled, hooks);
 }
 
@@ -113,8 +116,8 @@ async function run(
 }
 
 function startFailed(error: unknown, logger: Logger, hooks: RunHooks): number {
-  process.stderr.write(`raftmq broker: ${errorText(error)}\n`);
-  hooks.copyLog?.(`${errorText(error)}\n`);
+  standardOutput('stderr').write(`raftmq broker: ${errorText(error)}\n`, 'essential');
+  hooks.copyLog?.(`${errorText(error)}\n`, 'essential');
   if (!isMqError(error)) logger.error({ stack: (error as Error).stack }, 'start failed');
   return EXIT_FAILED;
 }
@@ -174,7 +177,7 @@ async function serve(
       wasReady = true;
       logger.info({}, 'ready');
       const ready = { ready: true, grpcPort, metricsPort, pid: process.pid };
-      process.stdout.write(`${JSON.stringify(ready)}\n`);
+      standardOutput('stdout').write(`${JSON.stringify(ready)}\n`, 'essential');
     }, READY_POLL_MS);
     // Restart on the same ports, even if they were chosen dynamically.
     ports = { grpcPort, metricsPort };
@@ -197,9 +200,10 @@ async function serve(
 
 /** Writes plain text and not a log event, so that the log level and format do not matter. */
 function showAdminPassword(name: string, password: string): void {
-  process.stderr.write(
+  standardOutput('stderr').write(
     `\nGenerated the password of the first admin, ${name}: ${password}\n` +
       `It is not shown again. Change it with "raftmq user password ${name}".\n\n`,
+    'essential',
   );
 }
 
@@ -217,10 +221,15 @@ function die(logger: Logger, what: string, error: unknown): void {
   process.exit(assertion ? EXIT_ASSERTION : EXIT_FAILED);
 }
 
+async function exit(code: number): Promise<void> {
+  await flushOutputs();
+  process.exit(code);
+}
+
 const order = (workerData as { readonly replica?: ReplicaSpec } | null | undefined)?.replica;
 if (process.argv[1] === __filename && order !== undefined) {
   const signalled = new Promise<string>((resolve) => parentPort!.once('message', resolve));
-  void run(order, signalled).then((code) => process.exit(code));
+  void run(order, signalled).then(exit);
 } else if (process.argv[1] === __filename) {
-  void main(process.argv.slice(2)).then((code) => process.exit(code));
+  void main(process.argv.slice(2)).then(exit);
 }

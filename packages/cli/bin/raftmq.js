@@ -62,7 +62,13 @@ if (!existsSync(path)) {
   require(path)
     .main(args)
     .then(
-      (code) => process.exit(code),
+      async (code) => {
+        // A server may still be writing lines to a file.
+        const waits = [];
+        process.emit('raftmq:flush', waits);
+        await Promise.all(waits);
+        process.exit(code);
+      },
       (error) => {
         process.stderr.write(`raftmq: ${error?.stack ?? error}\n`);
         process.exit(error?.name === 'AssertionFailure' ? 70 : 1);

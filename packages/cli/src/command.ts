@@ -31,6 +31,8 @@ export interface Command extends Pick<
 > {
   /** The handler watches `signal` and returns by itself. Others are abandoned on a signal. */
   readonly endsBySignal?: true;
+  /** The command runs unattended, so it drops lines instead of waiting for the reader of its output. */
+  readonly isServer?: true;
   /** The command measures or examines the cluster, so no other diagnostic requests are sent while it runs. */
   readonly measures?: true;
   /** The command takes connection flags but does not connect, so no context applies. */

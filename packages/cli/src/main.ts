@@ -91,6 +91,7 @@ async function run(argv: readonly string[], environment: MainEnvironment): Promi
       return lacksCommand ? 2 : 0;
     }
     if (command === undefined) throw new UsageError('the command is missing');
+    if (command.isServer) output.neverBlock?.();
     for (const { variable, nearest: near } of unknownVariables(environment.variables))
       output.note(`${variable} is not a known environment variable; did you mean ${near}?`);
     const connects = 'endpoints' in command.options && !command.isOffline;

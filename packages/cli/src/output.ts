@@ -1,5 +1,6 @@
 import { createInterface } from 'node:readline/promises';
 import { isatty } from 'node:tty';
+import { standardOutput } from '@raftmq/base';
 import { type MissingBrokerGroup } from '@raftmq/client';
 import stringWidth from 'string-width';
 
@@ -13,6 +14,8 @@ export interface Output {
   readonly ask?: ((question: string) => Promise<string>) | undefined;
   /** Resolves when all lines have been written. An exit would discard what a pipe has not taken. */
   readonly flush?: () => Promise<unknown>;
+  /** From now on, lines that the reader does not take are dropped and counted. */
+  readonly neverBlock?: () => void;
   /** The reader of stdout has closed it. */
   readonly isUnread?: boolean;
   /** The result is incomplete, so the command cannot exit with code 0. */
@@ -31,15 +34,22 @@ export function processOutput(): Output {
   }
   let isUnread = false;
   process.stdout.once('error', () => (isUnread = true));
+  let mayBlock = true;
+  const print = (name: 'stdout' | 'stderr', line: string): void => {
+    const text = harmless(line) + '\n';
+    if (mayBlock) process[name].write(text);
+    else standardOutput(name).write(text, name === 'stderr' ? 'essential' : 'log');
+  };
   return {
     get isUnread() {
       return isUnread;
     },
-    data: (line) => void process.stdout.write(harmless(line) + '\n'),
-    note: (line) => void process.stderr.write(harmless(line) + '\n'),
+    data: (line) => print('stdout', line),
+    note: (line) => print('stderr', line),
+    neverBlock: () => void (mayBlock = false),
     flush: () =>
       Promise.all(
-        [process.stdout, process.stderr].map(
+        (mayBlock ? [process.stdout, process.stderr] : []).map(
           (stream) => new Promise((resolve) => stream.write('', resolve)),
         ),
       ),

@@ -1,4 +1,12 @@
-import { createLogger, errorText, isMqError, stopSignal, logUnknownVariables } from '@raftmq/base';
+import {
+  createLogger,
+  errorText,
+  isMqError,
+  standardOutput,
+  stopSignal,
+  logUnknownVariables,
+  type LineKind,
+} from '@raftmq/base';
 import { readCommandLine, type CommandLine } from '@raftmq/base/command-line';
 import { Namesrv } from './namesrv.js';
 import { namesrvSettings, type NamesrvConfig } from './settings.js';
@@ -18,7 +26,7 @@ export async function main(argv: readonly string[]): Promise<number> {
     command = readCommandLine('namesrv', namesrvSettings, argv, process.env);
   } catch (error) {
     if (!isMqError(error)) throw error;
-    process.stderr.write(`raftmq namesrv: ${error.message}\n`);
+    standardOutput('stderr').write(`raftmq namesrv: ${error.message}\n`, 'essential');
     return EXIT_USAGE;
   }
   if (command.kind === 'print') {
@@ -37,7 +45,7 @@ export async function runNamesrv(
   { settings, given }: { readonly settings: NamesrvConfig; readonly given: ReadonlySet<string> },
   signalled: Promise<string>,
   hooks: {
-    readonly copyLog?: (line: string) => void;
+    readonly copyLog?: (line: string, kind: LineKind) => void;
     readonly onListening?: (port: number) => void;
   } = {},
 ): Promise<number> {
@@ -53,12 +61,15 @@ export async function runNamesrv(
     namesrv = new Namesrv(settings, logger, !given.has('metricsPort'));
     await namesrv.start();
   } catch (error) {
-    process.stderr.write(`raftmq namesrv: ${errorText(error)}\n`);
-    hooks.copyLog?.(`${errorText(error)}\n`);
+    standardOutput('stderr').write(`raftmq namesrv: ${errorText(error)}\n`, 'essential');
+    hooks.copyLog?.(`${errorText(error)}\n`, 'essential');
     return EXIT_FAILED;
   }
   const { port, metricsPort } = namesrv;
-  process.stdout.write(`${JSON.stringify({ ready: true, port, metricsPort, pid: process.pid })}\n`);
+  standardOutput('stdout').write(
+    `${JSON.stringify({ ready: true, port, metricsPort, pid: process.pid })}\n`,
+    'essential',
+  );
   hooks.onListening?.(port);
   const signal = await signalled;
   logger.info({ signal }, 'stopping');

@@ -1,6 +1,6 @@
 import { formatHostPort, tryParseHostPort } from '@raftmq/base';
 import { rocketMqSettings, type Broker, type brokerSettings } from '@raftmq/broker';
-import { runBroker } from '@raftmq/broker/main';
+import { runBroker, sizeThreadPool } from '@raftmq/broker/main';
 import { translateBrokerConf, type BrokerConf } from './broker-conf.js';
 import { refuseAll } from './entries.js';
 import { type Hosting, type Server, type Sources } from './server.js';
@@ -14,6 +14,7 @@ const MAX_BOOT_WAIT_MS = { usual: 10_000, forLeader: 2_000 };
 
 /** @throws MqError CONFIG_INVALID */
 export function configure(sources: Sources): Server<typeof brokerSettings> {
+  sizeThreadPool(1);
   const conf = translateBrokerConf(sources);
   const { settings, given, adminPassword } = conf;
   const { brokerId, brokerRole, remotingPort: listenPort, raftPort: haListenPort } = settings;

@@ -1,11 +1,11 @@
-import { appendFileSync, mkdirSync, statSync } from 'node:fs';
-import { dirname } from 'node:path';
-import { errorText, replaceFileSync } from '@raftmq/base';
+import { mkdir, rename, stat } from 'node:fs/promises';
+import { basename, dirname } from 'node:path';
+import { errorText, fileOutput, type LineOutput } from '@raftmq/base';
 
 const MAX_LOG_BYTES = 64 * 1024 * 1024;
 
 /**
- * Returns a function that appends to a log file, and never throws. A full file is renamed to
+ * Returns the output for a log file. A full file is renamed to
  * `PATH.1`, which replaces the previous one; if that fails, the file grows by another `maxBytes`.
  * Several processes may share the file.
  *
@@ -15,28 +15,28 @@ export function logFile(
   path: string,
   warn: (line: string) => void,
   maxBytes = MAX_LOG_BYTES,
-): (text: string) => void {
+): LineOutput {
   let hasWarned = false;
   let rotateAtBytes = maxBytes;
-  const rotate = (): void => {
+  const rotate = async (): Promise<void> => {
     try {
-      replaceFileSync(path, `${path}.1`);
+      await rename(path, `${path}.1`);
       rotateAtBytes = maxBytes;
     } catch {
-      // Windows refuses while a viewer has a file open. Each attempt blocks the thread.
+      // Windows refuses while a viewer has a file open.
       rotateAtBytes += maxBytes;
     }
   };
-  return (text) => {
-    try {
-      const stats = statSync(path, { throwIfNoEntry: false });
-      if (stats === undefined) mkdirSync(dirname(path), { recursive: true });
-      else if (stats.size >= rotateAtBytes) rotate();
-      appendFileSync(path, text);
-    } catch (error) {
+  return fileOutput(basename(path), path, {
+    async prepare() {
+      const stats = await stat(path).catch(() => null);
+      if (stats === null) await mkdir(dirname(path), { recursive: true });
+      else if (stats.size >= rotateAtBytes) await rotate();
+    },
+    onError(error) {
       if (!hasWarned)
         warn(`cannot write ${path}, so the log is only on stderr: ${errorText(error)}`);
       hasWarned = true;
-    }
-  };
+    },
+  });
 }

@@ -1,10 +1,10 @@
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { errorText, isMqError, stopSignal } from '@raftmq/base';
+import { errorText, isMqError, standardOutput, stopSignal } from '@raftmq/base';
 import { helpOf, readCommandLine, type Script } from './command-line.js';
 import { invalid, propertiesIn, tlsOptionsIn, type Variables } from './entries.js';
 import { logFile } from './log-file.js';
-import { obstacleOf, type Server, type Sources } from './server.js';
+import { obstacleOf, type Hosting, type Server, type Sources } from './server.js';
 import {
   acceptShutdown,
   randomName,
@@ -19,6 +19,8 @@ const SECRET_VARIABLE = 'RAFTMQ_CLUSTER_SECRET';
 
 const runDirectory = (): string => join(homedir(), '.raftmq', 'run');
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
+const printNote = (script: string, line: string): void =>
+  standardOutput('stderr').write(`${script}: ${line}\n`, 'essential');
 
 /**
  * Runs a start script.
@@ -27,12 +29,12 @@ const print = (line: string): void => void process.stdout.write(`${line}\n`);
  * @returns the exit code: 0 success, 1 failure, 2 usage error
  */
 export async function main([script, ...args]: readonly string[]): Promise<number> {
-  let copyLog: (text: string) => void = () => undefined;
+  let copyLog: Hosting['copyLog'] = () => undefined;
   const note = (line: string): void => {
-    process.stderr.write(`${script}: ${line}\n`);
-    copyLog(`${script}: ${line}\n`);
+    printNote(script!, line);
+    copyLog(`${script}: ${line}\n`, 'essential');
   };
-  // A closed pipe, as after `| grep -m1 "boot success"`, must not stop the server.
+  // A closed pipe, as after `| head`, is not a failure.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
   try {
     if (script === 'mqshutdown') return await mqshutdown(args);
@@ -58,8 +60,8 @@ export async function main([script, ...args]: readonly string[]): Promise<number
     server.check();
     for (const one of [...line.notes, ...server.notes]) note(one);
     const announce = (text: string): void => {
-      print(text);
-      copyLog(`${text}\n`);
+      standardOutput('stdout').write(`${text}\n`, 'essential');
+      copyLog(`${text}\n`, 'essential');
     };
     const { onRequest, requested, ...hooks } = stopRequests();
     const signalled = Promise.race([requested, stopSignalUnderNohup()]);
@@ -120,12 +122,12 @@ async function mqshutdown([kind, excess]: readonly string[]): Promise<number> {
 }
 
 /** Appends to the files that RocketMQ's instructions tell you to watch. */
-function logFiles(kind: Kind, script: string): (text: string) => void {
-  const warn = (line: string): void => void process.stderr.write(`${script}: ${line}\n`);
+function logFiles(kind: Kind, script: string): Hosting['copyLog'] {
+  const warn = (line: string): void => printNote(script, line);
   const files = (kind === 'proxy' ? ['proxy', 'broker'] : [kind]).map((name) =>
     logFile(join(homedir(), 'logs', 'rocketmqlogs', `${name}.log`), warn),
   );
-  return (text) => files.forEach((append) => append(text));
+  return (text, lineKind) => files.forEach((file) => file.write(text, lineKind));
 }
 
 /** Lets a container get its cluster secret from a variable, without a mounted file. */

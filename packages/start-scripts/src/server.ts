@@ -1,5 +1,5 @@
 import { isLoopback } from '@raftmq/auth';
-import { errorText, type SettingsTable } from '@raftmq/base';
+import { errorText, type LineKind, type SettingsTable } from '@raftmq/base';
 import { type Entry, type Variables } from './entries.js';
 import { type Translated } from './translation.js';
 
@@ -19,7 +19,7 @@ export interface Hosting {
   readonly stopNow: Promise<void>;
   /** Has `mqshutdown` print what the server waits for. */
   readonly onDrain: (text: string) => void;
-  readonly copyLog: (line: string) => void;
+  readonly copyLog: (line: string, kind: LineKind) => void;
   /** Prints a line on stdout and in the log file. */
   readonly announce: (line: string) => void;
 }

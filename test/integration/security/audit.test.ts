@@ -1,4 +1,5 @@
 import { beforeAll, describe, expect, test } from '@jest/globals';
+import { flushOutputs } from '@raftmq/base';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ClusterSecret } from '@raftmq/auth';
@@ -230,6 +231,7 @@ describe('three replicas in audit mode', () => {
     const app = remotingAs('app');
     for (let i = 0; i < 5; i++)
       await app.call('SEND_MESSAGE_V2', sendFields('orders'), Buffer.from('refused'));
+    await flushOutputs();
     const lines = readFileSync(auditLogFile, 'utf8').trim().split('\n');
     expect(lines.map((line) => JSON.parse(line) as unknown)).toContainEqual(
       expect.objectContaining({ user: 'app', result: 'refused', nodeId: follower.id }),

@@ -1,5 +1,6 @@
 import { collectDefaultMetrics, Registry } from 'prom-client';
 import { assert } from '../assert.js';
+import { droppedLines } from '../line-output.js';
 import { systemClock } from '../os/system-clock.js';
 import { Slicer } from '../steps.js';
 import { type Histogram } from './histogram.js';
@@ -13,6 +14,16 @@ export class MetricsRegistry {
   constructor() {
     // Each sample wakes the process. The default of 10 ms would dominate an idle broker's CPU use.
     collectDefaultMetrics({ register: this.#ofNode, eventLoopMonitoringPrecision: 500 });
+    this.add({
+      kind: 'counter',
+      name: 'raftmq_log_dropped_lines_total',
+      help: 'Lines that an output did not take in time, by kind: log, audit, or essential, such as a fatal error. Every process exports it.',
+      labels: ['output', 'kind'],
+      read: () =>
+        [...droppedLines].flatMap(([output, counts]) =>
+          Object.entries(counts).map(([kind, value]) => ({ labels: { output, kind }, value })),
+        ),
+    });
   }
 
   add(metric: ProbedMetric): void {

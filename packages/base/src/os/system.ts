@@ -7,6 +7,7 @@
  *   boot-id.ts         whether the machine has restarted
  *   sockets.ts         listening without taking another program's port; resetting connections
  *   stop-signal.ts     receiving a request to stop, and sending one to a child process
+ *   outputs.ts         stdout, stderr and log files that do not block
  *   process.ts         limits, memory and priority of this process
  *   system-clock.ts    the real clock
  *   shell-word.ts      quoting for the commands that RaftMQ prints

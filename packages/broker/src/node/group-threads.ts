@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { MqError } from '@raftmq/base';
+import { makeNonBlocking, MqError, standardOutput } from '@raftmq/base';
 import { GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { configuredPeers, memberAddress } from '../config/node-settings.js';
 import { type BrokerSettings } from '../config/settings.js';
@@ -76,14 +76,17 @@ export async function runOnThreads(
   signalled: Promise<string>,
 ): Promise<number> {
   // The workers' output is piped into these streams.
-  for (const stream of [process.stdout, process.stderr]) stream.setMaxListeners(0);
+  for (const name of ['stdout', 'stderr'] as const) {
+    process[name].setMaxListeners(0);
+    makeNonBlocking(name);
+  }
   const threads = orders.map((replica) => new Worker(program, { workerData: { replica } }));
   const stopAll = (signal: string): void => threads.forEach((one) => one.postMessage(signal));
   void signalled.then(stopAll);
   const ends = threads.map(async (thread, index) => {
     const { brokerGroup: group } = orders[index]!.settings;
     thread.on('error', ({ message }) =>
-      process.stderr.write(`raftmq broker: ${group}: ${message}\n`),
+      standardOutput('stderr').write(`raftmq broker: ${group}: ${message}\n`, 'essential'),
     );
     const code = await new Promise<number>((resolve) => thread.once('exit', resolve));
     if (code !== 0) stopAll(`${group} has failed`);

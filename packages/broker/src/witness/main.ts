@@ -3,6 +3,7 @@ import {
   errorText,
   isMqError,
   logUnknownVariables,
+  standardOutput,
   stopSignal,
   VERSION,
 } from '@raftmq/base';
@@ -53,13 +54,13 @@ export async function main(argv: readonly string[]): Promise<number> {
   const { raftPort, metricsPort } = witness;
   logger.info({ raftPort, metricsPort, version: VERSION }, 'listening');
   const ready = { ready: true, raftPort, metricsPort, pid: process.pid };
-  process.stdout.write(`${JSON.stringify(ready)}\n`);
+  standardOutput('stdout').write(`${JSON.stringify(ready)}\n`, 'essential');
   logger.info({ reason: await ended }, 'stopping');
   await witness.stop();
   return 0;
 }
 
 function failed(error: unknown, exitCode: number): number {
-  process.stderr.write(`raftmq witness: ${errorText(error)}\n`);
+  standardOutput('stderr').write(`raftmq witness: ${errorText(error)}\n`, 'essential');
   return exitCode;
 }

@@ -64,6 +64,7 @@ export const consoleCommand: Command = {
     'In an environment variable, separate several hosts or proxies with semicolons.',
   ],
   endsBySignal: true,
+  isServer: true,
   // A server outlives every outage, so a delay needs no diagnosis.
   measures: true,
   run: runConsole,

@@ -56,6 +56,7 @@ export const mirrorCommand: Command = {
     'The command keeps no local state and resumes after a restart on any machine. It waits while a cluster is unavailable.',
   ],
   endsBySignal: true,
+  isServer: true,
   run: async ({ options, output, signal, variables }) => {
     const intervalMs = options.durationMs('interval', 1_000, 3_600_000);
     const ends = options.flag('until-caught-up');
