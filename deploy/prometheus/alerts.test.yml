@@ -10,6 +10,9 @@ tests:
       - { series: 'raftmq_raft_writable{broker_group="a",instance="a-1"}', values: 0x800 }
       - { series: 'raftmq_disk_used_ratio{instance="a-0"}', values: 0.85x800 }
       - { series: 'raftmq_disk_filling{instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_disk_inodes_used_ratio{instance="a-0"}', values: 0.85x800 }
+      - { series: 'raftmq_disk_inodes_low{instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_log_dropped_lines_total{instance="a-0"}', values: 0+1x800 }
       - { series: 'raftmq_disk_held{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_disk_refused_topics{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_disk_full_in_seconds{instance="a-0"}', values: 80000x800 }
@@ -66,7 +69,7 @@ tests:
     promql_expr_test:
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 700m
-        exp_samples: [{ value: 42 }]
+        exp_samples: [{ value: 44 }]
   - name: a group that begins to fail most messages is reported within two minutes
     interval: 30s
     input_series:
@@ -119,6 +122,9 @@ tests:
       - { series: 'raftmq_raft_writable{broker_group="a",instance="a-1"}', values: 0x800 }
       - { series: 'raftmq_disk_used_ratio{instance="a-0"}', values: 0.85x800 }
       - { series: 'raftmq_disk_filling{instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_disk_inodes_used_ratio{instance="a-0"}', values: 0.5x800 }
+      - { series: 'raftmq_disk_inodes_low{instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_log_dropped_lines_total{instance="a-0"}', values: 7x800 }
       - { series: 'raftmq_disk_held{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_disk_refused_topics{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_disk_full_in_seconds{instance="a-0"}', values: Inf+0x800 }

@@ -23,6 +23,13 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} is {{ $value | humanizePercentage }} full
           description: Above diskRefusePercent sends are refused. "raftmq doctor" shows how to free space.
+      - alert: RaftmqInodesLow
+        expr: raftmq_disk_inodes_used_ratio and raftmq_disk_inodes_low == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of {{ $labels.instance }} has used {{ $value | humanizePercentage }} of its inodes
+          description: Above diskRefusePercent sends are refused. Delete small files of other programs on that file system.
       - alert: RaftmqDiskHeld
         expr: raftmq_disk_held == 1
         for: 2m
@@ -48,8 +55,8 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: The disk of {{ $labels.instance }} is full
-          description: Sends are refused. "raftmq doctor" shows how to free space.
+          summary: The disk of {{ $labels.instance }} is full, or has too few inodes
+          description: Sends are refused. "raftmq doctor" says which it is, and how to free them.
       - alert: RaftmqDiskSlow
         expr: raftmq_disk_sync_seconds >= 0.2
         for: 5m
@@ -121,6 +128,12 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has dropped one-way sends, and their producers got no error'
           description: The messages were invalid, or the disk or a limit was full. Run "raftmq doctor", and send one such message synchronously to see its error.
+      - alert: RaftmqLogLinesDropped
+        expr: increase(raftmq_log_dropped_lines_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has dropped {{ $labels.kind }} lines for {{ $labels.output }}'
+          description: The log collector does not read, or the disk of the log is full or hangs. The process itself keeps working.
       - alert: RaftmqFloatingAddress
         expr: max by (broker_group) (raftmq_floating_address_routed) == 0
         for: 1m
