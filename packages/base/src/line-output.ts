@@ -9,7 +9,6 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Listeners } from './listeners.js';
-import { systemErrorCode } from './os/files.js';
 import { RingQueue } from './ring-queue.js';
 
 /** `essential` is for the few lines that an operator cannot do without, such as a fatal error. */
@@ -138,7 +137,7 @@ export class LineOutput {
       while (this.#lines.size > 0) this.#written(this.#target.write(this.#lines.peek()!.bytes));
       return true;
     } catch (error) {
-      this.#isBroken = systemErrorCode(error) !== 'EAGAIN';
+      this.#isBroken = (error as NodeJS.ErrnoException).code !== 'EAGAIN';
       return false;
     }
   }

@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline/promises';
 import { isatty } from 'node:tty';
-import { standardOutput } from '@raftmq/base';
+import { createLogger, standardOutput } from '@raftmq/base';
 import { type MissingBrokerGroup } from '@raftmq/client';
 import stringWidth from 'string-width';
 
@@ -46,7 +46,11 @@ export function processOutput(): Output {
     },
     data: (line) => print('stdout', line),
     note: (line) => print('stderr', line),
-    neverBlock: () => void (mayBlock = false),
+    neverBlock: () => {
+      mayBlock = false;
+      // The latest logger reports dropped lines, and a mirror has no other.
+      createLogger({ level: 'error', format: 'text' });
+    },
     flush: () =>
       Promise.all(
         (mayBlock ? [process.stdout, process.stderr] : []).map(

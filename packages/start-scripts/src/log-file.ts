@@ -1,6 +1,6 @@
-import { mkdir, rename, stat } from 'node:fs/promises';
+import { mkdir, stat } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
-import { errorText, fileOutput, type LineOutput } from '@raftmq/base';
+import { errorText, fileOutput, nodeDisk, type LineOutput } from '@raftmq/base';
 
 const MAX_LOG_BYTES = 64 * 1024 * 1024;
 
@@ -20,7 +20,7 @@ export function logFile(
   let rotateAtBytes = maxBytes;
   const rotate = async (): Promise<void> => {
     try {
-      await rename(path, `${path}.1`);
+      await nodeDisk.rename(path, `${path}.1`);
       rotateAtBytes = maxBytes;
     } catch {
       // Windows refuses while a viewer has a file open.

@@ -2,27 +2,13 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, openSync, readFileSync, writeFileSync } from 'node:fs';
+import { closeSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { autoClose, onCleanup, reservePorts, temporaryDirectory } from '../../harness/index.js';
+import { temporaryDirectory } from '../../harness/index.js';
+import { SERVER_KINDS, startUnread } from '../../harness/unread-servers.js';
 
-const BIN = join(__dirname, '../../../packages/cli/bin');
-
-/** Fills stdout and stderr until the reader has stopped, and leaves them in blocking mode. */
-const FILL = `
-const { writeSync } = require('node:fs');
-if (require('node:worker_threads').isMainThread)
-  for (const { fd, _handle } of [process.stdout, process.stderr]) {
-    for (let isFull = false; !isFull; ) {
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200);
-      isFull = true;
-      for (const size of [65536, 1])
-        try { for (;; isFull = false) writeSync(fd, '\\n'.repeat(size)); } catch {}
-    }
-    _handle.setBlocking(true);
-  }`;
 /** Logs 2 MiB of lines, an audit event and a fatal error. */
 const FLOOD = `
 const logger = require('@raftmq/base').createLogger({ level: 'fatal', format: 'json' });
@@ -32,47 +18,10 @@ logger.child({ audit: true }, { level: 'info' }).info({}, 'administrative change
 logger.fatal({}, 'the end');
 process.send('logged', () => process.exit(70));`;
 
-const broker = (ports: number[], directory: string): string[] => [
-  ...['raftmq.js', 'broker', `--metrics-port=${ports[0]}`, `--data-dir=${join(directory, 'data')}`],
-  ...['--grpc-port=0', '--remoting-port=0', '--raft-port=0', '--max-drain-ms=0'],
-];
-const SERVERS: Record<string, (ports: number[], directory: string) => string[]> = {
-  'a broker': broker,
-  'a broker with two groups': (ports, directory) => [
-    ...broker(ports, directory),
-    ...['--groups=2', `--namesrv-addr=127.0.0.1:${ports[1]}`],
-  ],
-  'a NameServer': ([port]) => ['raftmq.js', 'namesrv', `--metrics-port=${port}`, '--port=0'],
-  'a witness': ([metricsPort, port], directory) => [
-    ...['raftmq.js', 'witness', `--metrics-port=${metricsPort}`, `--raft-port=${port}`],
-    ...['--node-id=2', `--data-dir=${join(directory, 'data')}`],
-  ],
-  mqnamesrv: ([metricsPort, port], directory) => {
-    const file = join(directory, 'namesrv.conf');
-    writeFileSync(file, `listenPort=${port}\nmetricsPort=${metricsPort}\n`);
-    return ['mqnamesrv', '-c', file];
-  },
-  'the console': ([port, other]) => [
-    ...['raftmq.js', 'console', `--port=${port}`, `--endpoints=127.0.0.1:${other}`],
-  ],
-  'a mirror': ([port, from, to]) => [
-    ...['raftmq.js', 'mirror', `--metrics-port=${port}`],
-    ...[`--from=127.0.0.1:${from}`, `--to=127.0.0.1:${to}`],
-  ],
-};
-
-test.each(Object.keys(SERVERS))(
+test.each(SERVER_KINDS)(
   '%s serves and stops while nothing reads its output',
   async (name) => {
-    const directory = temporaryDirectory();
-    const { metrics, grpc, raft } = autoClose(await reservePorts());
-    const fill = join(directory, 'fill.js');
-    writeFileSync(fill, FILL);
-    const [program, ...args] = SERVERS[name]!([metrics, grpc, raft], directory);
-    const child = spawn(process.execPath, ['-r', fill, join(BIN, program!), ...args], {
-      env: { ...process.env, HOME: directory, RAFTMQ_HOST: '127.0.0.1' },
-    });
-    onCleanup(() => void child.kill('SIGKILL'));
+    const { child, metrics } = await startUnread(name);
     const exited = once(child, 'exit');
     const exportsMetric = async (): Promise<boolean> => {
       expect(child.exitCode).toBeNull();
