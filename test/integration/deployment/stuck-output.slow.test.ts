@@ -18,25 +18,22 @@ logger.child({ audit: true }, { level: 'info' }).info({}, 'administrative change
 logger.fatal({}, 'the end');
 process.send('logged', () => process.exit(70));`;
 
-test.each(SERVER_KINDS)(
-  '%s serves and stops while nothing reads its output',
-  async (name) => {
-    const { child, metrics } = await startUnread(name);
-    const exited = once(child, 'exit');
-    const exportsMetric = async (): Promise<boolean> => {
-      expect(child.exitCode).toBeNull();
-      const signal = AbortSignal.timeout(2_000);
-      const text = await fetch(`http://127.0.0.1:${metrics}/metrics`, { signal }).then(
-        (response) => response.text(),
-        () => '',
-      );
-      return text.includes('raftmq_log_dropped_lines_total{output="std');
-    };
-    await waitFor(exportsMetric, 'it has written a line, and serves', 60_000);
-    child.kill('SIGTERM');
-    expect(await exited).toEqual([0, null]);
-  },
-);
+test.each(SERVER_KINDS)('%s serves and stops while nothing reads its output', async (name) => {
+  const { child, metrics } = await startUnread(name);
+  const exited = once(child, 'exit');
+  const exportsMetric = async (): Promise<boolean> => {
+    expect(child.exitCode).toBeNull();
+    const signal = AbortSignal.timeout(2_000);
+    const text = await fetch(`http://127.0.0.1:${metrics}/metrics`, { signal }).then(
+      (response) => response.text(),
+      () => '',
+    );
+    return text.includes('raftmq_log_dropped_lines_total{output="std');
+  };
+  await waitFor(exportsMetric, 'it has written a line, and serves', 60_000);
+  child.kill('SIGTERM');
+  expect(await exited).toEqual([0, null]);
+});
 
 test.each(['socket', 'file'])(
   'a fatal error and an audit event reach a %s behind a full buffer',

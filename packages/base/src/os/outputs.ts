@@ -83,7 +83,8 @@ async function writeInPool(fd: number, bytes: Buffer, onQueued: () => void): Pro
 }
 
 function isOneFile(): boolean {
-  const [out, err] = [statsOf(DESCRIPTORS.stdout), statsOf(DESCRIPTORS.stderr)];
+  const out = statsOf(DESCRIPTORS.stdout);
+  const err = statsOf(DESCRIPTORS.stderr);
   // Windows gives pipes no inode.
   return out !== null && out.ino !== 0n && out.ino === err?.ino && out.dev === err.dev;
 }

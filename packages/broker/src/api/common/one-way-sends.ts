@@ -244,7 +244,8 @@ export class OneWaySends {
 
 /** A send that was in flight can fail after later ones have begun to wait. */
 function insertInOrder(backlog: WaitingSend[], one: WaitingSend): void {
-  let [from, end] = [0, backlog.length];
+  let from = 0;
+  let end = backlog.length;
   while (from < end) {
     const middle = (from + end) >> 1;
     if (backlog[middle]!.sequence < one.sequence) from = middle + 1;
