@@ -2,13 +2,14 @@
  * Message filtering by tag expression or SQL92 expression.
  *
  * Equal filters have equal keys, and a filter can be rebuilt from its key. Filters read the
- * stored record directly. Expression length and evaluation cost are bounded (`sqlFilterLimits`).
+ * stored record directly. They are evaluated only in slices (filter-slice.ts).
  * Brokers call it for every subscription and delivery.
  */
 
 import { MqError } from '@raftmq/base';
 import { storedTag } from '../stored/stored-fields.js';
 import { javaStringHashCode } from '../model/fifo-queue.js';
+import { type Evaluation } from './evaluation.js';
 import { compileSqlFilter, type SqlFilter } from './sql-filter.js';
 import { parseTagExpression } from './tags.js';
 
@@ -77,10 +78,22 @@ export function filterOfKey(key: string): MessageFilter {
   return key === ALL_MESSAGES.key ? ALL_MESSAGES : tagFilter(key.slice(4).split(' || '));
 }
 
-/** Whether a stored message passes; `record` starts with it. */
-export function passesFilter(filter: MessageFilter, record: Buffer): boolean {
-  if (filter.sql !== null) return filter.sql.matches(record);
-  if (filter.tags === null) return true;
+/** The estimated time to compare a message's tag with one tag of a filter. */
+export const NS_PER_TAG = 5;
+
+/** Whether a stored message passes; `record` starts with it. For use in a `Question`. */
+export function passesFilter(
+  { sql, tags }: MessageFilter,
+  record: Buffer,
+  evaluation: Evaluation,
+): boolean {
+  if (sql !== null) return sql.matches(record, evaluation);
+  if (tags === null) return true;
+  evaluation.countScan(record, tags.length * NS_PER_TAG);
+  return hasTag(tags, record);
+}
+
+export function hasTag(tags: readonly string[], record: Buffer): boolean {
   const tag = storedTag(record);
-  return tag !== null && filter.tags.includes(tag);
+  return tag !== null && tags.includes(tag);
 }

@@ -3,7 +3,11 @@ import { createPrng, isMqError, type Prng } from '@raftmq/base';
 import { prepareStoredMessage, writeStoredMessage } from '../stored/stored-message.js';
 import { nameLimits, sqlFilterLimits } from '../model/limits.js';
 import { type PublishMessage } from '../model/message.js';
-import { compileSqlFilter } from './sql-filter.js';
+import { FilterSlice } from './filter-slice.js';
+import { compileSqlFilter, type SqlFilter } from './sql-filter.js';
+
+const matches = (filter: SqlFilter, record: Buffer): boolean | undefined =>
+  new FilterSlice().ask(record, filter.matches);
 
 function stored(
   properties: Readonly<Record<string, string>>,
@@ -113,7 +117,7 @@ describe('a message with properties', () => {
     'absent > 3 OR a = 5',
     'region > 3 OR a = 5',
   ])('passes %s', (expression) => {
-    expect(compileSqlFilter(expression).matches(message)).toBe(true);
+    expect(matches(compileSqlFilter(expression), message)).toBe(true);
   });
 
   test.each([
@@ -152,15 +156,15 @@ describe('a message with properties', () => {
     'a = b',
     'a > vip',
   ])('does not pass %s', (expression) => {
-    expect(compileSqlFilter(expression).matches(message)).toBe(false);
+    expect(matches(compileSqlFilter(expression), message)).toBe(false);
   });
 
   test('a filter keeps no state from the previous message', () => {
     const filter = compileSqlFilter('a = 5 AND price > 1');
-    expect(filter.matches(message)).toBe(true);
-    expect(filter.matches(stored({ a: '5' }))).toBe(false);
-    expect(filter.matches(stored({ price: '2', a: '6' }))).toBe(false);
-    expect(filter.matches(message)).toBe(true);
+    expect(matches(filter, message)).toBe(true);
+    expect(matches(filter, stored({ a: '5' }))).toBe(false);
+    expect(matches(filter, stored({ price: '2', a: '6' }))).toBe(false);
+    expect(matches(filter, message)).toBe(true);
   });
 });
 
@@ -436,7 +440,7 @@ test('agrees with a naive interpreter on random expressions and messages', () =>
       const properties = new Map<string, string>();
       for (const name of names)
         if (prng.withProbability(0.75)) properties.set(name, prng.pick(values));
-      const passes = filter.matches(stored(Object.fromEntries(properties)));
+      const passes = matches(filter, stored(Object.fromEntries(properties)));
       const found = `seed ${seed}: ${sql} with ${JSON.stringify([...properties])}: ${passes}`;
       expect(found).toBe(
         `seed ${seed}: ${sql} with ${JSON.stringify([...properties])}: ${meaning(properties) === true}`,
@@ -472,7 +476,7 @@ test('random text either compiles or is refused as an invalid filter', () => {
     for (let length = 1 + prng.integer(0, 8); length > 0; length--) text += `${prng.pick(pieces)} `;
     if (refusal(text) !== 'taken') continue;
     taken++;
-    compileSqlFilter(text).matches(message);
+    matches(compileSqlFilter(text), message);
   }
   expect(taken).toBeGreaterThan(100);
 });

@@ -1,7 +1,8 @@
 import { BoundedMap } from '@raftmq/base';
 import { nameLimits, sqlFilterLimits } from '../model/limits.js';
+import { type Expression, type Question } from './evaluation.js';
 import { PropertySlots } from './property-slots.js';
-import { compileCondition, truth, type Test } from './sql-compile.js';
+import { compileCondition, truth } from './sql-compile.js';
 import { sqlError } from './sql-error.js';
 import { parseSqlExpression } from './sql-parser.js';
 
@@ -10,14 +11,8 @@ export interface SqlFilter {
   /** As the client wrote it, without spaces around. */
   readonly expression: string;
   /** Whether the expression is TRUE for a stored message. UNKNOWN does not match. */
-  matches(record: Buffer): boolean;
-  /** An estimate of the longest time that {@link matches} takes for properties of this size. */
-  costNs(propertiesSizeBytes: number): number;
+  readonly matches: Question<boolean>;
 }
-
-const NS_PER_EXPRESSION_CHARACTER = 25;
-/** For one scan of a message's properties. Each CONTAINS scans them again. */
-const NS_PER_PROPERTY_BYTE = 4;
 
 /** An LRU cache by expression, least recently used first. */
 const compiled = new BoundedMap<string, SqlFilter>(sqlFilterLimits.compiledMax);
@@ -38,37 +33,24 @@ export function compileSqlFilter(expression: string): SqlFilter {
     compiled.renew(trimmed, known);
     return known;
   }
-  const { condition, names } = parseSqlExpression(trimmed);
-  const slots = new PropertySlots(names);
-  const filter = new CompiledFilter(trimmed, slots, compileCondition(condition, slots));
+  const ready = compile(trimmed);
+  const filter: SqlFilter = {
+    expression: trimmed,
+    matches: (record, evaluation) => evaluation.run(ready, record),
+  };
   compiled.set(trimmed, filter);
   return filter;
 }
 
-class CompiledFilter implements SqlFilter {
-  readonly expression: string;
-  readonly #slots: PropertySlots;
-  readonly #test: Test;
-  readonly #scans: number;
-
-  constructor(expression: string, slots: PropertySlots, test: Test) {
-    this.expression = expression;
-    this.#slots = slots;
-    this.#test = test;
-    this.#scans = 1 + (expression.match(/contains/gi)?.length ?? 0);
-  }
-
-  costNs(propertiesSizeBytes: number): number {
-    return (
-      this.expression.length * NS_PER_EXPRESSION_CHARACTER +
-      propertiesSizeBytes * this.#scans * NS_PER_PROPERTY_BYTE
-    );
-  }
-
-  matches(record: Buffer): boolean {
-    this.#slots.bind(record);
-    const passes = this.#test() === truth.TRUE;
-    this.#slots.release();
+function compile(text: string): Expression {
+  const { condition, names } = parseSqlExpression(text);
+  const slots = new PropertySlots(names);
+  const holds = compileCondition(condition, slots);
+  const test = (record: Buffer): boolean => {
+    slots.bind(record);
+    const passes = holds() === truth.TRUE;
+    slots.release();
     return passes;
-  }
+  };
+  return { text, scans: 1 + (text.match(/contains/gi)?.length ?? 0), test };
 }

@@ -1,6 +1,6 @@
 import { type Steps } from '@raftmq/base';
 import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
-import { passesFilter, type MessageFilter } from '@raftmq/protocol';
+import { askInSteps, passesFilter, type MessageFilter, type Question } from '@raftmq/protocol';
 import { isArchiveUnavailable } from '../../state/combined-log.js';
 import { firstWhere } from '../../state/search.js';
 
@@ -142,12 +142,14 @@ export class FilteredBacklog {
     const first = firstWhere(fromOffset, endOffset, (at) => this.#recordAt(run, at) !== null);
     const available = endOffset - first;
     const sampled = budget.grant(Math.min(available, RECORDS_MAX));
+    const passes: Question<boolean> = (record, evaluation) =>
+      filters.some((filter) => passesFilter(filter, record, evaluation));
     let seen = 0;
     let found = 0;
     for (let i = 0; i < sampled; i++) {
       const record = this.#recordAt(run, first + sampleIndex(i, sampled, available));
       if (record !== null) seen++;
-      if (record !== null && filters.some((filter) => passesFilter(filter, record))) found++;
+      if (record !== null && (yield* askInSteps(record, passes))) found++;
       yield;
     }
     if (seen === 0) return { messages: all, isEstimate: all > 0 };

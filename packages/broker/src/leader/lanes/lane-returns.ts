@@ -5,11 +5,13 @@ import {
   deadLetterReason,
   deadLetterTopic,
   filterOfKey,
+  FilterSlicer,
   passesFilter,
   retryTopic,
   storedExpiryMs,
   storedQueueOffset,
   storedTopic,
+  type Question,
 } from '@raftmq/protocol';
 import { type GroupQueue } from '../../messaging.js';
 import { type Command } from '../../state/commands/index.js';
@@ -37,6 +39,11 @@ export interface LaneReturnsOptions extends DeferralOptions, LaneSubscriptionsOp
 /** The limits on the messages that one step reads. The first one may exceed the size. */
 const BATCH_MAX = 256;
 const BATCH_BYTES_MAX = 1024 * 1024;
+/**
+ * The slices after which a step stores its progress, so that costly filters do not hold up other
+ * lanes, and the next leader does not repeat the work.
+ */
+const STEP_SLICES_MAX = 16;
 
 /** The messages of a queue that a lane has not passed. */
 interface Rest extends GroupQueue {
@@ -69,7 +76,7 @@ export class LaneReturns {
   }
 
   /**
-   * Returns one batch. It also serves a closed lane, to which a member may still send messages back.
+   * Returns one batch. It also serves a closed lane, whose last retries can arrive after the close.
    * @returns false if nothing is left
    * @throws MqError if it cannot continue now
    */
@@ -122,16 +129,7 @@ export class LaneReturns {
     const openedAt = isRetry ? 0 : lane.openedAtPosition;
     const firstOffset = offsetAtPosition(consumeQueues, topic, queueId, openedAt);
     const fromOffset = Math.max(rest.fromOffset, firstOffset);
-    const { records, offset } = await this.#read({ ...rest, fromOffset });
-    const last = records.at(-1);
-    assert(
-      last === undefined || storedQueueOffset(last) < offset,
-      "a lane's offset passes each message that its entry copies",
-    );
-    const state = tables.delivery(group, topic, queueId)?.state;
-    const left = records.filter((record) => state?.isConsumed(storedQueueOffset(record)) !== true);
-    const owed = isRetry ? left : this.#ownOf(lane, topic, left);
-    const all = owed.flatMap((record) => this.#copy(lane, record) ?? []);
+    const { all, offset } = await this.#copyBatch(lane, { ...rest, fromOffset }, isRetry);
     const command: Command = { kind: 'commit-offset', group, topic, queueId, epoch, offset };
     const returned = all.map((copy) => proposedCopy(copy));
     const targets = [...new Set(all.map(storedTopic))];
@@ -142,30 +140,55 @@ export class LaneReturns {
     return true;
   }
 
-  #ownOf(lane: LaneRow, topic: string, records: readonly Buffer[]): Buffer[] {
-    const nowMs = this.#options.clock.wallMs();
-    return records.filter(
-      (record) => belongsToLane(lane, topic, record) && nowMs < storedExpiryMs(record),
+  /** @returns the copies of the next messages that the lane has left, and the offset after them */
+  async #copyBatch(
+    lane: LaneRow,
+    rest: Rest,
+    isRetry: boolean,
+  ): Promise<{ all: Buffer[]; offset: number }> {
+    const { tables, clock, leadership } = this.#options;
+    const { term } = leadership;
+    const { group, topic, queueId } = rest;
+    const { records, offset } = await this.#read(rest);
+    const last = records.at(-1);
+    assert(
+      last === undefined || storedQueueOffset(last) < offset,
+      "a lane's offset passes each message that its entry copies",
     );
+    const state = tables.delivery(group, topic, queueId)?.state;
+    const left = records.filter((record) => state?.isConsumed(storedQueueOffset(record)) !== true);
+    const isOwed: Question<boolean> = (record, evaluation) =>
+      isRetry ||
+      (belongsToLane(lane, topic, record, evaluation) && clock.wallMs() < storedExpiryMs(record));
+    const slicer = new FilterSlicer(clock, 'background');
+    const all: Buffer[] = [];
+    for (const record of left) {
+      if (slicer.pauses >= STEP_SLICES_MAX) return { all, offset: storedQueueOffset(record) };
+      if (await slicer.ask(record, isOwed)) all.push(await this.#copy(lane, record, slicer));
+      if (term.aborted) throw notLeading();
+    }
+    return { all, offset };
   }
 
   /**
    * Consumers apply no filter to their retry topic, so the group's filter is applied here. The failures
    * of a canary do not count against the group.
-   * @returns a retry or a dead letter of the group; null if the lane has no scope, and neither group
-   *   subscribes to the message
+   * @returns a retry or a dead letter of the group
    */
-  #copy(lane: LaneRow, record: Buffer): Buffer | null {
+  async #copy(lane: LaneRow, record: Buffer, slicer: FilterSlicer): Promise<Buffer> {
     const { watch, overlaps, copies } = this.#options;
     const { name, group } = lane;
     const origin = copies.originOf(record, name);
     const { topic } = origin;
-    const selects = (one: string): boolean =>
-      overlaps.filtersOf(one, topic).some((key) => passesFilter(filterOfKey(key), record));
-    // Without a queue, only the canary says where the message is from, and it may not send there.
-    if (origin.queueId !== null && selects(group)) return copies.retry(record, group, origin, 0);
+    const keys = overlaps.filtersOf(group, topic);
     const isRead = lane.topics.has(topic) && !watch.isUnsubscribed(group, topic);
-    if (isRead && origin.queueId !== null && overlaps.filtersOf(group, topic).length === 0)
+    const isGiven = origin.queueId !== null;
+    for (const key of isGiven ? keys : []) {
+      const filter = filterOfKey(key);
+      if (await slicer.ask(record, (one, evaluation) => passesFilter(filter, one, evaluation)))
+        return copies.retry(record, group, origin, 0);
+    }
+    if (isRead && isGiven && keys.length === 0)
       throw new MqError(
         'PRECONDITION_FAILED',
         `the filter of consumer group ${group} in topic ${topic} is not known; start a member that subscribes to the topic, or after a failover, wait a minute for it to reconnect; ` +

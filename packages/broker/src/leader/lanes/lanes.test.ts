@@ -1,6 +1,12 @@
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { schedulerOf } from '@raftmq/base';
 import { type LaneRule } from '@raftmq/broker-store/schema';
-import { ALL_MESSAGES, propertyName, storedBody, tagFilter } from '@raftmq/protocol';
+import {
+  ALL_MESSAGES,
+  propertyName,
+  storedBody,
+  tagFilter,
+} from '@raftmq/protocol';
 import { type PullRequest } from '../../messaging.js';
 import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
@@ -476,6 +482,121 @@ describe('a closed lane whose messages the group has not passed', () => {
       () => true,
     );
     expect(remains).toEqual([{ kind: 'backlog', topic: 'T', group: 'g', count: 1 }]);
+  });
+});
+
+describe('costly conditions', () => {
+  /** For a message of {@link sendLarge}, each takes more than a slice. */
+  const costly = (name: string): string =>
+    Array.from({ length: 100 }, (_, i) => `p CONTAINS '${name}${i}.'`).join(' OR ');
+  const RULE = { where: costly('c'), percent: 0 };
+
+  async function sendLarge(...bodies: readonly string[]): Promise<void> {
+    for (const body of bodies) {
+      const userProperties = ['p', `${'a'.repeat(15_000)}${body}.`];
+      await fixture.publish(testMessage(body, { userProperties }));
+    }
+  }
+
+  /** Counts the expressions that run in one timer or job, by the first search of each. Each takes 5 ms. */
+  function watchTurns(): { most: number; total: number } {
+    const counts = { most: 0, total: 0 };
+    const scheduler = schedulerOf(fixture.clock);
+    let turn = '';
+    let inTurn = 0;
+    const setTimer = fixture.clock.setTimer.bind(fixture.clock);
+    jest
+      .spyOn(fixture.clock, 'setTimer')
+      .mockImplementation((delayMs, run) => setTimer(delayMs, () => ((inTurn = 0), run())));
+    const includes = Buffer.prototype.includes as (this: Buffer, value: unknown) => boolean;
+    jest.spyOn(Buffer.prototype as Buffer, 'includes').mockImplementation(function (
+      this: Buffer,
+      value,
+    ) {
+      if (/^[a-z]+0\.$/.test(String(value))) {
+        const jobs = (['deliveries', 'background'] as const).map(
+          (one) => scheduler.statistics(one).jobsRun,
+        );
+        const now = jobs.join();
+        inTurn = now === turn ? inTurn + 1 : 1;
+        turn = now;
+        counts.most = Math.max(counts.most, inTurn);
+        counts.total++;
+        fixture.clock.nowMs += 5;
+      }
+      return includes.call(this, value);
+    });
+    return counts;
+  }
+
+  async function read(kind: string, group: string, offset = 0): Promise<string[]> {
+    const request = { group, pollingMs: 5_000 };
+    const found =
+      kind === 'pull'
+        ? pull(group, offset, request)
+        : fixture.receive(request).then((all) => all.map(({ body }) => body));
+    for (let i = 0; i < 20; i++) await follow();
+    return found;
+  }
+
+  afterEach(() => void jest.restoreAllMocks());
+
+  test.each(['receive', 'pull'])('of an earlier rule take a %s several turns', async (kind) => {
+    await open(RULE);
+    await sendLarge(...Array.from({ length: 20 }, (_, i) => `c${i}`), 'p1');
+    await define(CANARY);
+    const counts = watchTurns();
+    expect(await read(kind, 'g')).toEqual(['p1']);
+    expect(counts.total).toBeGreaterThan(20);
+    expect(counts.most).toBeLessThan(5);
+  });
+
+  test.each(['receive', 'pull'])(
+    'of many closed lanes take a %s several turns for one message',
+    async (kind) => {
+      const names = [...'abcdefghijkl'];
+      const declare = (key: string): void =>
+        fixture.service.subscriptions.declared('g', 'g', new Map([['T', key]]));
+      await consume('g');
+      // Each lane keeps the filter of its time, and tests it for every later message.
+      for (const name of names) {
+        declare(`SQL ${costly(name)}`);
+        await define(CANARY);
+        await send(`p-${name}`);
+        if (name === names.at(-1)) await sendLarge('last');
+        await close();
+      }
+      declare(ALL_MESSAGES.key);
+      const counts = watchTurns();
+      const offset = names.length;
+      for (let left = kind === 'receive' ? offset : 0; left > 0; left--)
+        await fixture.receive({ batchSize: 1 });
+      expect(await read(kind, 'g', offset)).toEqual(['last']);
+      expect(counts.total).toBeGreaterThanOrEqual(names.length);
+      expect(counts.most).toBeLessThan(5);
+    },
+  );
+
+  test('take a close several turns, and the next leader continues where it was', async () => {
+    const bodies = Array.from({ length: 60 }, (_, i) => `c${i}`);
+    await open(RULE);
+    await sendLarge(...bodies, 'p1');
+    const counts = watchTurns();
+    const returned = (): number => fixture.service.probe.laneMessagesReturned;
+    await fixture.service.lanes.define('lane', { group: 'g', rule: RULE, isOpen: false });
+    const { tables } = fixture.state;
+    // Only the first part is stored.
+    tables.onTopicPut.add((name) => (fixture.isDiskFull ||= name === '%RETRY%g'));
+    for (let i = 0; i < 20; i++) await follow();
+    expect(counts.most).toBeLessThan(5);
+    expect(returned()).toBeGreaterThan(0);
+    expect(returned()).toBeLessThan(bodies.length / 2);
+    fixture = await fixture.successor();
+    subscribe('g', 'T');
+    await fixture.clock.advance(1_000);
+    for (let i = 0; i < 20; i++) await follow();
+    expect(status()).toMatchObject({ state: 'closed' });
+    expect(fixture.service.queues.maxOffset('%RETRY%g', 0)).toBe(bodies.length);
   });
 });
 

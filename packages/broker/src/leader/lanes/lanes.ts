@@ -16,7 +16,7 @@
  * An operator changes the lane's metadata record, which all broker groups share. The leader of each
  * brings its own `LaneRow` into line, so no change depends on the command that began it.
  *
- * Callers: receive/read-rules.ts, before every scan; the admin API.
+ * Callers: receive/read-rules.ts, before every scan; the admission of sends; the admin API.
  */
 
 import { assert, errorText, isMqError, MqError, PeriodicTask } from '@raftmq/base';
@@ -26,6 +26,7 @@ import {
   retryTopic,
   storedQueueId,
   storedQueueOffset,
+  type Evaluation,
   type MessageFilter,
 } from '@raftmq/protocol';
 import {
@@ -81,7 +82,7 @@ export class Lanes {
     this.#returns = new LaneReturns(options);
     this.#task = new PeriodicTask({
       clock,
-      // Also for a closed lane: a member that still runs can commit, retry or give up a message.
+      // Also for a closed lane: a member can still commit, and a retry can have been in flight.
       intervalMs: () => (this.#names().size > 0 ? RECHECK_MS : Infinity),
       run: () => this.#follow(),
     });
@@ -154,9 +155,8 @@ export class Lanes {
       if (groupOfGroupTopic(topic) === group) return null;
       return {
         lanes: [own],
-        topic,
         isLane: true,
-        has: (record) => belongsToLane(own, topic, record),
+        has: (record, evaluation) => belongsToLane(own, topic, record, evaluation),
       };
     }
     const all = tables.lanes.allOf(group);
@@ -168,13 +168,13 @@ export class Lanes {
       const fromOffset = passesLaneFrom(tables, lane, topic, storedQueueId(record));
       return fromOffset === Infinity || (canSeek && storedQueueOffset(record) < fromOffset);
     };
-    const takes = (lane: LaneRow, record: Buffer): boolean =>
-      (lane.state !== 'closed' || !isAskedFor(lane, record)) && belongsToLane(lane, topic, record);
+    const takes = (lane: LaneRow, record: Buffer, evaluation: Evaluation): boolean =>
+      (lane.state !== 'closed' || !isAskedFor(lane, record)) &&
+      belongsToLane(lane, topic, record, evaluation);
     return {
       lanes,
-      topic,
       isLane: false,
-      has: (record) => !lanes.some((lane) => takes(lane, record)),
+      has: (record, evaluation) => !lanes.some((lane) => takes(lane, record, evaluation)),
     };
   }
 

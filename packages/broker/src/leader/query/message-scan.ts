@@ -1,6 +1,12 @@
 import { MqError, Slicer, type Clock, type WallMs } from '@raftmq/base';
 import { type QueueSlice, type MessageIndex } from '@raftmq/broker-store';
-import { type MessageFilter, passesFilter, type StoredHost } from '@raftmq/protocol';
+import {
+  FilterSlicer,
+  type MessageFilter,
+  passesFilter,
+  type Question,
+  type StoredHost,
+} from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { filterFor } from '../../state/lite/delivery-queues.js';
 import { offsetByTimestamp, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
@@ -292,16 +298,16 @@ async function passing(
       mayRead !== READS_ALL || filters.every(({ tagHashes }) => tagHashes?.has(tagHash) ?? true),
   );
   const records = await readRecords(log, possible);
-  const passes = await new Slicer(clock).map(possible, ({ sizeBytes }, i) => {
-    used.scanBytes += sizeBytes;
+  const slicer = new FilterSlicer(clock, 'background');
+  const passes: Question<boolean> = (record, evaluation) =>
+    mayRead(record) && filters.every((filter) => passesFilter(filter, record, evaluation));
+  const passed: Passed[] = [];
+  for (const [i, entry] of possible.entries()) {
+    used.scanBytes += entry.sizeBytes;
     const record = records[i] ?? null;
-    return (
-      record !== null && mayRead(record) && filters.every((filter) => passesFilter(filter, record))
-    );
-  });
-  return possible
-    .map((entry, i): Passed => [entry, records[i] ?? null])
-    .filter((_, i) => passes[i]);
+    if (record !== null && (await slicer.ask(record, passes))) passed.push([entry, record]);
+  }
+  return passed;
 }
 
 async function openWalks(

@@ -1,5 +1,5 @@
 import { Slicer } from '@raftmq/base';
-import { ALL_MESSAGES } from '@raftmq/protocol';
+import { ALL_MESSAGES, FilterSlicer, type Question } from '@raftmq/protocol';
 import { type GroupQueue } from '../../messaging.js';
 import { isArchiveUnavailable } from '../../state/combined-log.js';
 import { passesLaneFrom } from '../../state/commands/lanes.js';
@@ -48,22 +48,30 @@ export class ClosedLaneScan {
     const { tables, clock } = this.#options;
     const slicer = new Slicer(clock);
     const closed = [...tables.lanes.rows()].filter(({ state }) => state === 'closed');
+    const filtering = new FilterSlicer(clock, 'background');
     let left = BATCHES_MAX;
     for (const lane of closed.sort((a, b) => a.openedAtPosition - b.openedAtPosition))
       for (const [topic, endOffsets] of lane.topics)
         for (let queueId = 0; queueId < endOffsets.length && left > 0;) {
           if (slicer.isDue) await slicer.pause();
-          const hasPassed = await this.#passBatch(lane, topic, queueId).catch((error: unknown) => {
-            if (!isArchiveUnavailable(error)) throw error;
-            return false;
-          });
+          const hasPassed = await this.#passBatch(lane, topic, queueId, filtering).catch(
+            (error: unknown) => {
+              if (!isArchiveUnavailable(error)) throw error;
+              return false;
+            },
+          );
           if (hasPassed) left--;
           else queueId++;
         }
   }
 
   /** @returns whether a whole batch belongs to the lane */
-  async #passBatch(lane: LaneRow, topic: string, queueId: number): Promise<boolean> {
+  async #passBatch(
+    lane: LaneRow,
+    topic: string,
+    queueId: number,
+    slicer: FilterSlicer,
+  ): Promise<boolean> {
     const { tables, consumeQueues, log } = this.#options;
     const fromOffset = Math.max(
       passesLaneFrom(tables, lane, topic, queueId),
@@ -79,12 +87,15 @@ export class ClosedLaneScan {
       fromOffset,
     });
     const records = await readRecords(log, candidates);
-    const own = records.findIndex((one) => one === null || !belongsToLane(lane, topic, one));
+    const isOfLane: Question<boolean> = (record, evaluation) =>
+      belongsToLane(lane, topic, record, evaluation);
+    let own = 0;
+    while (records[own] && (await slicer.ask(records[own]!, isOfLane))) own++;
     const offset = candidates[own]?.offset ?? endOffset;
     getOrInsert(this.#offsets, lane, () => new Map<string, number>()).set(
       `${topic}/${queueId}`,
       offset,
     );
-    return own < 0 && offset > fromOffset;
+    return own === records.length && offset > fromOffset;
   }
 }

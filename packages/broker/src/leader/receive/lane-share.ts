@@ -10,7 +10,9 @@ import {
   storedMessageId,
   storedPhysicalOffset,
   storedProperty,
+  type Evaluation,
   type MessageFilter,
+  type Question,
 } from '@raftmq/protocol';
 import { type LaneRow, type LaneScope } from '../../state/tables/lane-table.js';
 import { getOrInsert } from '../common/maps.js';
@@ -19,9 +21,8 @@ import { getOrInsert } from '../common/maps.js';
 export interface LaneShare {
   /** The lanes whose rules decide. */
   readonly lanes: readonly LaneRow[];
-  readonly topic: string;
   readonly isLane: boolean;
-  readonly has: (record: Buffer) => boolean;
+  readonly has: Question<boolean>;
 }
 
 /** See `Lanes`. */
@@ -31,7 +32,6 @@ export interface LaneShares {
   noteWaiting(group: string, topic: string, filter: MessageFilter | null): void;
 }
 
-const HASH_COST_NS = 1_000;
 const filters = new WeakMap<LaneRule | LaneScope, MessageFilter>();
 
 /** The filter that limits a lane's part of a topic; null if it has no scope there. */
@@ -43,16 +43,21 @@ export function laneFilter({ scopes }: LaneRow, topic: string): MessageFilter | 
 }
 
 /** Whether a message is in the lane's scope, and the rule that held when it entered its queue selects it. */
-export function belongsToLane(lane: LaneRow, topic: string, record: Buffer): boolean {
+export function belongsToLane(
+  lane: LaneRow,
+  topic: string,
+  record: Buffer,
+  evaluation: Evaluation,
+): boolean {
   const { rules, scopes } = lane;
   const position = storedPhysicalOffset(record);
   if (position < (scopes.get(topic)?.fromPosition ?? 0)) return false;
-  if (!passesFilter(laneFilter(lane, topic) ?? ALL_MESSAGES, record)) return false;
+  if (!passesFilter(laneFilter(lane, topic) ?? ALL_MESSAGES, record, evaluation)) return false;
   const rule = rules.findLast(({ fromPosition }) => fromPosition < position);
   if (rule === undefined) return false;
-  return rule.where === ''
-    ? percentileOf(record) < rule.percent
-    : passesFilter(sqlOf(rule), record);
+  if (rule.where !== '') return passesFilter(sqlOf(rule), record, evaluation);
+  evaluation.countScan(record);
+  return percentileOf(record) < rule.percent;
 }
 
 /** 0 to 99. It must never change, because it decides about stored messages. */
@@ -68,18 +73,13 @@ function sqlOf(rule: LaneRule): MessageFilter {
 /** A filter for scans only: it cannot be rebuilt from its key. */
 export function withinShare(filter: MessageFilter, share: LaneShare | null): MessageFilter {
   if (share === null) return filter;
-  const { lanes, topic, isLane, has } = share;
-  const scope = laneFilter(lanes.at(-1)!, topic);
-  const rule = lanes.flatMap(({ rules }) => rules).findLast(({ where }) => where !== '');
-  const costNs = (sizeBytes: number): number =>
-    (filter.sql?.costNs(sizeBytes) ?? 0) +
-    (scope?.sql?.costNs(sizeBytes) ?? 0) +
-    (rule === undefined ? HASH_COST_NS : sqlOf(rule).sql!.costNs(sizeBytes));
-  const matches = (record: Buffer): boolean => has(record) && passesFilter(filter, record);
+  const { lanes, isLane, has } = share;
+  const matches: Question<boolean> = (record, evaluation) =>
+    has(record, evaluation) && passesFilter(filter, record, evaluation);
   return {
     key: `${filter.key}\n${isLane ? 'in' : 'outside'} ${lanes.map((one) => one.openedAtPosition).join()}`,
     tags: null,
     tagHashes: filter.tagHashes,
-    sql: { expression: '', matches, costNs },
+    sql: { expression: '', matches },
   };
 }

@@ -20,9 +20,9 @@ import { type QueueDivision } from './queue-division.js';
 import { filterOf, type Access, type ReadRules } from './read-rules.js';
 import {
   SCAN_BUDGET,
+  ScanBudget,
   SKIP_RECORD_MIN,
   select,
-  type ScanBudget,
   type CachedRecordLookup,
   type SelectRequest,
   type TakenBefore,
@@ -114,7 +114,7 @@ export class Planner {
     const continues = !isGrowing && call.place?.waitQueue.isWoken === false;
     const pass = (continues ? this.#passes.get(ready) : null) ?? { left: ready.size, recheckAtMs };
     this.#passes.delete(ready);
-    const budget = { left: SCAN_BUDGET };
+    const budget = new ScanBudget();
     // Lite topics that wait for acknowledgments must not hide those after them.
     while (pass.left > 0) {
       if (budget.left <= 0) {
@@ -125,7 +125,7 @@ export class Planner {
       const sizeBefore = ready.size;
       const queues = this.#readyLiteTopics(call.topic, ready, group, own, budget);
       pass.left -= queues.length + sizeBefore - ready.size;
-      const scanBudget = { left: SCAN_BUDGET };
+      const scanBudget = new ScanBudget();
       const found = this.#scan(scope, { queues, first: 0 }, scanBudget);
       // Lite topics that a full batch did not reach must not move behind those that are blocked.
       const isPartial = typeof found !== 'number' && queues.length < ready.size;
@@ -141,7 +141,7 @@ export class Planner {
   #scan(
     scope: ScanScope,
     { queues, first }: ScanOrder,
-    scanBudget: ScanBudget = { left: SCAN_BUDGET },
+    scanBudget = new ScanBudget(),
   ): readonly QueuePlan[] | GroupMs {
     const { call, topic, group } = scope;
     const batchSize = call.batchSizeMax;
@@ -224,7 +224,7 @@ export class Planner {
     const { lock, topic, group } = plan;
     const access = rules.decide(call, lock.queueId);
     if (access.waitsFor !== null) return false;
-    const scanBudget = { left: SCAN_BUDGET };
+    const scanBudget = new ScanBudget();
     const totals = { scanBudget, messages: 0, sizeBytes: 0, behind: null, access };
     const request = this.#request({ call, topic, group, cachedRecordLookup }, lock, totals);
     const row = tables.delivery(call.group, call.topic, lock.queueId);

@@ -18,6 +18,7 @@ import {
   passesFilter,
   storedQueueOffset,
   type MessageFilter,
+  type Question,
 } from '@raftmq/protocol';
 import { type GroupQueue, type PullRequest, type ReceiveRequest } from '../../messaging.js';
 import { laneFloorOffset } from '../../state/commands/lanes.js';
@@ -348,11 +349,10 @@ export class ReadRules {
 export function filterOf({ view, share, leases }: Access, own: MessageFilter): MessageFilter {
   const filter = withinShare(view?.filter ?? own, share);
   if (leases === null) return filter;
-  const matches = (record: Buffer): boolean =>
-    !leases.isConsumed(storedQueueOffset(record)) && passesFilter(filter, record);
-  const costNs = (sizeBytes: number): number => filter.sql?.costNs(sizeBytes) ?? 0;
+  const matches: Question<boolean> = (record, evaluation) =>
+    !leases.isConsumed(storedQueueOffset(record)) && passesFilter(filter, record, evaluation);
   const { key, tagHashes } = filter;
-  return { key, tags: null, tagHashes, sql: { expression: '', matches, costNs } };
+  return { key, tags: null, tagHashes, sql: { expression: '', matches } };
 }
 
 /** Whether {@link filterOf} may reject most of the messages that its tag hashes select. */

@@ -15,7 +15,7 @@
 
 import { assert, isMqError, MqError, schedulerOf, type GroupMs } from '@raftmq/base';
 import { ReadFailure } from '@raftmq/broker-store';
-import { storedQueueOffset } from '@raftmq/protocol';
+import { FilterSlicer, storedQueueOffset } from '@raftmq/protocol';
 import { type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
 import { responseMs } from '../common/delivery-cost.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
@@ -245,7 +245,8 @@ export class Receiver implements ReceiveServer {
       const loaded: LoadedCall[] = [];
       // A later call must not pass the messages that an earlier one could not read.
       const failed: QueueLock[] = [];
-      for (const planned of calls) loaded.push(await this.#load(planned, failed));
+      const slicer = new FilterSlicer(this.#options.clock, 'deliveries');
+      for (const planned of calls) loaded.push(await this.#load(planned, failed, slicer));
       if (failed.length > 0) await schedulerOf(this.#options.clock).wait('deliveries');
       delivered = await this.#leases.grant(loaded);
     } catch (error) {
@@ -298,7 +299,11 @@ export class Receiver implements ReceiveServer {
    * Moves exhausted messages to the dead-letter queue, then loads the call's records.
    * @param failed the queues of this delivery that need an unavailable archive file; it grows
    */
-  async #load({ call, plans }: PlannedCall, failed: QueueLock[]): Promise<LoadedCall> {
+  async #load(
+    { call, plans }: PlannedCall,
+    failed: QueueLock[],
+    slicer: FilterSlicer,
+  ): Promise<LoadedCall> {
     const { tables, log, clock, probe } = this.#options;
     const skip = ({ lock }: QueuePlan, error: unknown): void => {
       backOff(lock, error, clock);
@@ -306,7 +311,7 @@ export class Receiver implements ReceiveServer {
       failed.push(lock);
     };
     await this.#moveExhausted(call, plans, skip);
-    const records = new SelectedRecords(log, probe, clock);
+    const records = new SelectedRecords(log, probe, slicer);
     const loaded: LoadedPlan[] = [];
     for (const plan of plans) {
       if (failed.includes(plan.lock)) continue;
@@ -326,7 +331,7 @@ export class Receiver implements ReceiveServer {
         };
         const { records: found, dropped } = await records.load(selection, wanted);
         const all = { lock, selection, epoch: plan.epoch, records: found, dropped };
-        const own = access.view === null ? all : await ownPart(access.view, all);
+        const own = access.view === null ? all : await ownPart(access.view, all, slicer);
         if (own !== null) loaded.push(own);
         lock.backoff = null;
       } catch (error) {
@@ -344,9 +349,11 @@ export class Receiver implements ReceiveServer {
    */
   async #readOn(call: ReceiveCall, plan: QueuePlan, records: SelectedRecords): Promise<void> {
     for (let round = 0; round < READ_ROUNDS_MAX; round++) {
-      const { unread, hasWork } = plan.selection;
+      const { unread, hasWork, isInterrupted } = plan.selection;
       if (unread.length === 0 || hasWork || call.settled) return;
       await records.read(unread);
+      if (isInterrupted)
+        await records.filter(unread[0]!, filterOf(plan.access, call.request.filter));
       if (!this.#planner.planAgain(call, plan, records.lookUpCached)) return;
     }
   }
@@ -368,11 +375,15 @@ export class Receiver implements ReceiveServer {
 }
 
 /** Removes other members' messages from a plan; null if it stops before it has any effect. */
-async function ownPart(view: MemberView, plan: LoadedPlan): Promise<LoadedPlan | null> {
+async function ownPart(
+  view: MemberView,
+  plan: LoadedPlan,
+  slicer: FilterSlicer,
+): Promise<LoadedPlan | null> {
   const { lock, selection } = plan;
   const leased = new Set(selection.retries.map(({ offset }) => offset));
   const found = [...plan.records].sort(([a], [b]) => a - b).map(([, record]) => record);
-  const { own, endOffset, copied } = await view.divide(lock.queueId, found, leased);
+  const { own, endOffset, copied } = await view.divide(lock.queueId, found, slicer, leased);
   if (endOffset < Infinity && own.length + copied === 0) return null;
   const records = new Map(own.map((record) => [storedQueueOffset(record), record]));
   const passed = [...leased].filter(

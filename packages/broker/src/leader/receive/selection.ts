@@ -1,11 +1,6 @@
 import { type GroupMs } from '@raftmq/base';
 import { type QueueSlice } from '@raftmq/broker-store';
-import {
-  ALL_MESSAGES,
-  passesFilter,
-  type MessageFilter,
-  storedBodySizeBytes,
-} from '@raftmq/protocol';
+import { ALL_MESSAGES, FilterSlice, type MessageFilter } from '@raftmq/protocol';
 import { type QueueReader } from '../../state/lite/delivery-queues.js';
 import { type GroupConfig } from '../../messaging.js';
 import { type DeliveryPlan } from '../../state/deliveries/delivery.js';
@@ -46,6 +41,8 @@ export interface Selection {
   readonly isLast: boolean;
   /** Records that must be read from disk before the filter can continue. */
   readonly unread: readonly Candidate[];
+  /** Whether the filter needs several slices for the first of them, which may be in memory. */
+  readonly isInterrupted: boolean;
   /** The part of {@link SelectRequest.suspectCredit} that the selection spends. */
   readonly spentCredit: number;
 }
@@ -89,11 +86,9 @@ export interface SelectRequest {
 
 /** ConsumeQueue entries read at a time. */
 const SCAN_CHUNK = 256;
-/**
- * The budget of one scan, 1 to 4 ms. A ConsumeQueue entry costs 1, and a record that the filter
- * evaluates costs at least `RECORD_SCAN_COST`.
- */
+/** The budget of one scan, 1 to 4 ms. A ConsumeQueue entry costs 1, and a filter its estimated time. */
 export const SCAN_BUDGET = 20_000;
+/** For a record that is not in memory. */
 const RECORD_SCAN_COST = 10;
 const FILTER_NS_PER_UNIT = 200;
 /** The count and size limits for one disk read by a filter. At least one record is read. */
@@ -103,8 +98,18 @@ const READ_BYTES_MAX = 2 * 1024 * 1024;
 export const SKIP_RECORD_MIN = 1_024;
 
 /** The remaining scan budget; exhausted at 0 or below. */
-export interface ScanBudget {
-  left: number;
+export class ScanBudget {
+  left = SCAN_BUDGET;
+  #slice: FilterSlice | null = null;
+
+  /** See `FilterSlice.passes`. */
+  passes(filter: MessageFilter, record: Buffer): boolean | undefined {
+    const slice = (this.#slice ??= new FilterSlice());
+    const { spentNs } = slice;
+    const passes = slice.passes(filter, record);
+    this.left -= Math.ceil((slice.spentNs - spentNs) / FILTER_NS_PER_UNIT);
+    return passes;
+  }
 }
 
 /**
@@ -113,7 +118,7 @@ export interface ScanBudget {
  * batch of their own.
  *
  * Reads the ConsumeQueue. An SQL filter also reads the records of new messages, and stops at the
- * first record that is not in memory.
+ * first record that is not in memory, or that needs more than one slice.
  * @param delivery null if the group has never consumed from this queue
  * @param scanFrom where an earlier scan of new messages ended without a match, or 0
  */
@@ -186,6 +191,7 @@ export function select(
     sizeBytes: budget.usedBytes,
     isLast: hasPoison || scan.stoppedAtPoison,
     unread: nothing ? scan.unread : [],
+    isInterrupted: scan.isInterrupted,
     spentCredit: onlyPoison ? retries.length - 1 : 0,
   };
 }
@@ -268,6 +274,7 @@ class Scan {
   end: number;
   /** Records that must be read from disk before the scan can continue. */
   unread: readonly Candidate[] = [];
+  isInterrupted = false;
   /** The offset of a message that matches the filter but has no attempts left. It ends the scan. */
   exhausted: number | null = null;
   /** Whether the scan ended at or just before a suspected poison message. */
@@ -315,7 +322,9 @@ class Scan {
         const step = this.#step(slice, i, found, budget);
         if (step === 'stop') return found;
         if (step === 'unread') {
-          this.unread = unreadFrom(this.#request, slice, i);
+          this.unread = this.isInterrupted
+            ? [candidateOf(slice, i)]
+            : unreadFrom(this.#request, slice, i);
           return found;
         }
         this.end = slice.fromOffset + i + 1;
@@ -356,17 +365,14 @@ class Scan {
   #passes(filter: MessageFilter, slice: QueueSlice, i: number): boolean | undefined {
     const { cachedRecordLookup, scanBudget } = this.#request;
     const record = cachedRecordLookup(slice.positions[i]!, slice.sizesBytes[i]!);
-    scanBudget.left -= record ? filterCost(filter, record) : RECORD_SCAN_COST;
-    if (record === undefined) return undefined;
-    return record !== null && passesFilter(filter, record);
+    if (record === undefined || record === null) {
+      scanBudget.left -= RECORD_SCAN_COST;
+      return record === null ? false : undefined;
+    }
+    const passes = scanBudget.passes(filter, record);
+    this.isInterrupted = passes === undefined;
+    return passes;
   }
-}
-
-/** The part of a {@link SCAN_BUDGET} that filtering one record takes; 0 without an SQL filter. */
-export function filterCost({ sql }: MessageFilter, record: Buffer): number {
-  if (sql === null) return 0;
-  const costNs = sql.costNs(record.length - storedBodySizeBytes(record));
-  return Math.max(RECORD_SCAN_COST, Math.floor(costNs / FILTER_NS_PER_UNIT));
 }
 
 /** The next batch of records that the SQL filter needs from disk. */

@@ -3,7 +3,7 @@ import {
   ALL_MESSAGES,
   deadLetterReason,
   deadLetterTopic,
-  passesFilter,
+  FilterSlicer,
   shownMessageId,
   storedExpiryMs,
   storedMessageId,
@@ -78,14 +78,16 @@ export class Skips {
     const { consumeQueues, log, groupOffsets, clock } = this.#options;
     const { topic, queueId } = queue;
     const filter = this.#filterOf(queue);
-    const isHead = (record: Buffer | null): record is Buffer =>
-      record !== null && passesFilter(filter, record) && clock.wallMs() < storedExpiryMs(record);
+    const slicer = new FilterSlicer(clock, 'background');
     let fromOffset = groupOffsets.committed(queue) ?? 0;
     for (let round = 0; round < SEARCH.rounds; round++) {
       const limits = { countMax: round === 0 ? 1 : SEARCH.countMax, bytesMax: SEARCH.bytesMax };
       const found = scanQueue({ consumeQueues, topic, queueId, filter, fromOffset, ...limits });
-      const head = (await readRecords(log, found.candidates)).find(isHead);
-      if (head !== undefined || found.endOffset === fromOffset) return head ?? null;
+      for (const record of await readRecords(log, found.candidates)) {
+        if (record === null || clock.wallMs() >= storedExpiryMs(record)) continue;
+        if (await slicer.passes(filter, record)) return record;
+      }
+      if (found.endOffset === fromOffset) return null;
       fromOffset = found.endOffset;
     }
     return null;

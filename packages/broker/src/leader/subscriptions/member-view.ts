@@ -7,7 +7,10 @@ import {
   propertyName,
   storedQueueOffset,
   storedStoreTimestampMs,
+  type Evaluation,
+  type FilterSlicer,
   type MessageFilter,
+  type Question,
 } from '@raftmq/protocol';
 import { type ReceiveRequest } from '../../messaging.js';
 import { type Delivery } from '../../state/deliveries/rows.js';
@@ -52,6 +55,9 @@ interface Division {
   readonly copied: number;
 }
 
+/** Who selects a message. For another member's: when the last subscription to it ended, or Infinity. */
+type Wanted = GroupMs | 'own' | 'none';
+
 /** The limits of one search for the reader's next retry. */
 const SEARCH_MAX = 1_024;
 const SEARCH_BYTES_MAX = 4 * 1024 * 1024;
@@ -93,6 +99,7 @@ export class MemberView {
   async divide(
     queueId: number,
     records: readonly Buffer[],
+    slicer: FilterSlicer,
     leased?: ReadonlySet<number>,
   ): Promise<Division> {
     const { tables, leadership } = this.#options;
@@ -103,11 +110,14 @@ export class MemberView {
     const among = isLite ? this.#subscriberFilters(queueId) : null;
     const own: Buffer[] = [];
     const passed: PassedMessage[] = [];
+    const wantedOf: Question<Wanted> = (record, evaluation) =>
+      this.#wantedUntilMs(record, evaluation, among);
     let endOffset = Infinity;
     for (const record of records) {
       const offset = storedQueueOffset(record);
       const isLeased = leased?.has(offset) === true;
-      const wanted = this.#wantedUntilMs(record, among);
+      const asked = slicer.ask(record, wantedOf);
+      const wanted = asked instanceof Promise ? await asked : asked;
       if (wanted === 'none') continue;
       // A FIFO batch that is repeated for a lost response stays with its client.
       if (wanted === 'own' || (isLeased && state?.kind === 'ordered')) {
@@ -118,7 +128,7 @@ export class MemberView {
       let sinceMs: GroupMs | 'expired' | 'stop';
       if (!leadership.serves) sinceMs = 'stop';
       else if (!isLite && (this.mode === 'defer' || isLeased))
-        sinceMs = await this.#defer(queueId, record, wanted, isLeased);
+        sinceMs = await this.#defer(queueId, record, wanted, isLeased, slicer);
       else sinceMs = own.length > 0 ? 'stop' : this.#waitInOrder(queueId, record, wanted);
       // Redeliveries are limited in number, and a reader cannot stop before one.
       if (sinceMs !== 'stop' && !isLeased && this.#options.isDiskFull())
@@ -155,18 +165,16 @@ export class MemberView {
     return keys;
   }
 
-  /**
-   * For another member's message: when the last subscription to it ended, or Infinity.
-   * @param among the keys of the live filters that count; null for all
-   */
+  /** @param among the keys of the live filters that count; null for all */
   #wantedUntilMs(
     record: Buffer,
+    evaluation: Evaluation,
     among: ReadonlySet<string> | null = null,
-  ): GroupMs | 'own' | 'none' {
+  ): Wanted {
     const { overlap, reader, retryFilters } = this.#parts;
     const topic = this.#topicOf(record);
     const own = this.#ownFilter(topic);
-    if (own !== null && passesFilter(own, record)) return 'own';
+    if (own !== null && passesFilter(own, record, evaluation)) return 'own';
     const storedAtMs = this.#waitsSinceMs(record);
     let untilMs = -1;
     const filters = overlap.topics.get(topic);
@@ -177,7 +185,7 @@ export class MemberView {
       const wasTemporary = filter === ALL_MESSAGES && endedAtMs < Infinity && ownSinceMs < sinceMs;
       if (wasTemporary && storedAtMs < sinceMs) continue;
       if (endedAtMs === Infinity && among?.has(filter.key) === false) continue;
-      if (storedAtMs <= endedAtMs && passesFilter(filter, record))
+      if (storedAtMs <= endedAtMs && passesFilter(filter, record, evaluation))
         untilMs = Math.max(untilMs, endedAtMs);
     }
     if (untilMs >= 0) return untilMs;
@@ -194,11 +202,11 @@ export class MemberView {
   }
 
   /** Since when all members that select a message are disconnected; otherwise Infinity. */
-  #disconnectedAtMs(record: Buffer): number {
+  #disconnectedAtMs(record: Buffer, evaluation: Evaluation): number {
     const all = this.#parts.overlap.subscriptions(this.#parts.reader.topic).filter(isLive);
     if (all.every(({ disconnectedAtMs }) => disconnectedAtMs === undefined)) return Infinity;
     const times = all
-      .filter(({ filter }) => passesFilter(filter, record))
+      .filter(({ filter }) => passesFilter(filter, record, evaluation))
       .map(({ disconnectedAtMs }) => disconnectedAtMs ?? Infinity);
     return times.length === 0 ? Infinity : Math.max(...times);
   }
@@ -209,11 +217,15 @@ export class MemberView {
     record: Buffer,
     untilMs: GroupMs,
     isLeased: boolean,
+    slicer: FilterSlicer,
   ): Promise<GroupMs | 'expired' | 'stop'> {
     const { overlap, retryFilters } = this.#parts;
     const nowMs = this.#options.clock.wallMs();
     // If its members do not reconnect, the group may not need the message. A copy could not tell.
-    const disconnectedAtMs = retryFilters === null ? this.#disconnectedAtMs(record) : Infinity;
+    const disconnectedAtMs =
+      retryFilters === null
+        ? await slicer.ask(record, (one, evaluation) => this.#disconnectedAtMs(one, evaluation))
+        : Infinity;
     if (disconnectedAtMs < Infinity && !isLeased) return this.#wait(queueId, record);
     // A retry from before the overlap has not waited for a member until then.
     const sinceMs =
@@ -226,7 +238,11 @@ export class MemberView {
     const offset = storedQueueOffset(record);
     const before = overlap.stops.get(this.#key(queueId));
     const known = before !== undefined && before.offset <= offset ? before.searchedOffset : 0;
-    const { searchedOffset, isFound } = await this.#search(queueId, Math.max(offset + 1, known));
+    const { searchedOffset, isFound } = await this.#search(
+      queueId,
+      Math.max(offset + 1, known),
+      slicer,
+    );
     const storedAtMs = storedStoreTimestampMs(record);
     const moves =
       isFound && nowMs >= storedAtMs + Math.min(MOVE_INTERVAL_MS_MAX, storedAtMs - sinceMs);
@@ -237,10 +253,13 @@ export class MemberView {
   async #search(
     queueId: number,
     fromOffset: number,
+    slicer: FilterSlicer,
   ): Promise<{ readonly searchedOffset: number; readonly isFound: boolean }> {
     const { consumeQueues, log } = this.#options;
     let searchedOffset = fromOffset;
     let readBytes = 0;
+    const isOwn: Question<boolean> = (record, evaluation) =>
+      this.#wantedUntilMs(record, evaluation) === 'own';
     for (let count = 0; count < SEARCH_MAX && readBytes < SEARCH_BYTES_MAX; count++) {
       const slice = consumeQueues.read(this.#parts.reader.topic, queueId, searchedOffset, 1);
       if (slice.count === 0) break;
@@ -249,7 +268,7 @@ export class MemberView {
       searchedOffset = slice.fromOffset;
       const record =
         log.cachedRecord(position, sizeBytes) ?? (await log.readRecord(position, sizeBytes));
-      if (record !== null && this.#wantedUntilMs(record) === 'own')
+      if (record !== null && (await slicer.ask(record, isOwn)))
         return { searchedOffset, isFound: true };
       searchedOffset++;
       readBytes += sizeBytes;
@@ -327,8 +346,7 @@ export function anyOf(filters: readonly MessageFilter[]): MessageFilter {
     const tags = ([] as string[]).concat(...filters.map((one) => one.tags ?? []));
     return { key: '', tags, tagHashes, sql: null };
   }
-  const costNs = (sizeBytes: number): number =>
-    filters.reduce((total, { sql }) => total + (sql?.costNs(sizeBytes) ?? 0), 0);
-  const matches = (record: Buffer): boolean => filters.some((one) => passesFilter(one, record));
-  return { key: '', tags: null, tagHashes: null, sql: { expression: '', matches, costNs } };
+  const matches: Question<boolean> = (record, evaluation) =>
+    filters.some((one) => passesFilter(one, record, evaluation));
+  return { key: '', tags: null, tagHashes: null, sql: { expression: '', matches } };
 }

@@ -1,5 +1,5 @@
 import { type AckTarget } from '@raftmq/broker/internal';
-import { consumeLimits, liteAction, passesFilter, storedTopic } from '@raftmq/protocol';
+import { consumeLimits, FilterSlice, liteAction, storedTopic } from '@raftmq/protocol';
 import { type SimGroup } from './broker-scenario.js';
 import { type SeenDelivery } from '../../model/broker-checker.js';
 import { type CallOutcome } from './client-network.js';
@@ -190,7 +190,8 @@ export class Consumer extends SimClient {
         );
         if (
           messages.some(
-            ({ record }) => storedTopic(record) === topic && !passesFilter(filter, record),
+            ({ record }) =>
+              storedTopic(record) === topic && new FilterSlice().passes(filter, record) === false,
           )
         )
           this.tools.world.report(

@@ -688,8 +688,8 @@ export const sourceMutations = {
   ]),
   'lane-retries-dropped': inLanes("a close passes the lane's retries without a copy", [
     LANE_RETURNS,
-    'isRetry ? left :',
-    'isRetry ? [] :',
+    'isRetry ||',
+    '!isRetry &&',
   ]),
   'lane-timers-kept': inLanes('a close leaves the retries that are not due', [
     LANE_RETURNS,
