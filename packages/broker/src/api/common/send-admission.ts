@@ -11,7 +11,12 @@
 
 import { type Caller } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
-import { type TopicType, largeMessageLimits, protocolLimits } from '@raftmq/protocol';
+import {
+  groupOfGroupTopic,
+  type TopicType,
+  largeMessageLimits,
+  protocolLimits,
+} from '@raftmq/protocol';
 import { type SendOutcome, type SentMessage } from '../../messaging.js';
 import { createOnDemand } from './find-topic.js';
 import { type ApiServices } from './services.js';
@@ -39,10 +44,12 @@ export function checkDiskSpace({ disk }: ApiServices, topic = ''): void {
 
 /**
  * Checks that the broker group can store new messages of a topic.
- * @throws MqError as {@link checkDiskSpace}; NOT_ENOUGH_REPLICAS
+ * @throws MqError as {@link checkDiskSpace} and `Lanes.checkWrite`; NOT_ENOUGH_REPLICAS
  */
 export function checkStorage(services: ApiServices, topic: string): void {
   checkDiskSpace(services, topic);
+  const group = groupOfGroupTopic(topic);
+  if (group !== null) services.messaging.lanes.checkWrite(group);
   if (!services.messaging.lacksReplicas) return;
   throw new MqError(
     'NOT_ENOUGH_REPLICAS',

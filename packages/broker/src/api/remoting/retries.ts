@@ -93,6 +93,13 @@ async function sendBack(services: RemotingServices, call: Call): Promise<FrameCo
     await services.quotas.admitSendBack(call.caller, retryTopic(group), sizeBytes);
   }
   const failed = await read();
+  const isOwn = await messaging.lanes.maySendBack(group, failed);
+  messaging.lanes.checkWrite(group);
+  if (!isOwn)
+    throw new MqError(
+      'FORBIDDEN',
+      `the message at commit log position ${position} does not belong to lane ${group}; send it back as the consumer group that received it`,
+    );
   const retries = Math.min(storedReconsumeTimes(failed) + 1, 0x7fff_ffff);
   const isDead =
     level < 0 || retries > retriesMax(services, group, fields.integer('maxReconsumeTimes', -1));
@@ -166,6 +173,7 @@ export async function retriedMessages(
     retries > retriesMax(services, group, header.retriesMax) ||
     services.messaging.consumerTable.hasLocks(group);
   const topic = isDead ? deadLetterTopic(group) : header.topic;
+  services.messaging.lanes.checkWrite(group);
   await openGroupTopic(services, call, group, topic);
 
   const messages: SentMessage[] = [];
@@ -221,7 +229,7 @@ function delayOf(
  * Finds the stored message that a consumer sent again. The consumer's own copy has another born
  * time, born host and compression, and its topic lacks the namespace.
  * @returns the original with the properties that the consumer changed; null if this broker group
- *   does not store it
+ *   does not store it, or if `group` is a lane to which it does not belong
  */
 async function failedOriginal(
   services: RemotingServices,
@@ -253,6 +261,7 @@ async function failedOriginal(
       // A producer may send different bodies under one id.
       if (!body.equals(await plainBody(services, message))) continue;
       const record = recordOf(found);
+      if (!(await services.messaging.lanes.maySendBack(group, record))) continue;
       const properties = changedProperties(message, failed);
       const origin = copies.originOf(record, group);
       // Without a queue, a resend does not publish the consumer's changes in the topic.

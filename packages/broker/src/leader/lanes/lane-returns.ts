@@ -4,6 +4,7 @@ import {
   copyStoredMessage,
   deadLetterReason,
   deadLetterTopic,
+  decodeOffsetMessageId,
   filterOfKey,
   FilterSlicer,
   passesFilter,
@@ -22,7 +23,7 @@ import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { notLeading } from '../common/leadership.js';
 import { OpenProposals, type ProposedRecord } from '../common/proposals.js';
 import { type EarlyRetries } from '../remedies/early-retries.js';
-import { proposedCopy } from '../dead-letters/failed-copies.js';
+import { proposedCopy, type Origin } from '../dead-letters/failed-copies.js';
 import { groupTopicCreation } from '../metadata/group-behavior.js';
 import { readRecords, type RecordLog } from '../receive/selected-records.js';
 import { scanQueue } from '../receive/selection.js';
@@ -182,7 +183,7 @@ export class LaneReturns {
     const { topic } = origin;
     const keys = overlaps.filtersOf(group, topic);
     const isRead = lane.topics.has(topic) && !watch.isUnsubscribed(group, topic);
-    const isGiven = origin.queueId !== null;
+    const isGiven = wasGiven(lane, origin);
     for (const key of isGiven ? keys : []) {
       const filter = filterOfKey(key);
       if (await slicer.ask(record, (one, evaluation) => passesFilter(filter, one, evaluation)))
@@ -267,4 +268,13 @@ export class LaneReturns {
     if (failure !== undefined) throw failure;
     probe.laneMessagesReturned += copies;
   }
+}
+
+/**
+ * Without a queue, only the canary says where a message is from. A retry of a message from before the
+ * lane was sent back while its name was not yet this lane.
+ */
+function wasGiven(lane: LaneRow, { queueId, offsetMessageId }: Origin): boolean {
+  const position = decodeOffsetMessageId(offsetMessageId ?? '')?.position ?? Infinity;
+  return queueId !== null && position > lane.openedAtPosition;
 }

@@ -3,6 +3,8 @@ import { schedulerOf } from '@raftmq/base';
 import { type LaneRule } from '@raftmq/broker-store/schema';
 import {
   ALL_MESSAGES,
+  encodeOffsetMessageId,
+  parseStoredHost,
   propertyName,
   storedBody,
   tagFilter,
@@ -734,6 +736,29 @@ describe('a close', () => {
     expect(await consume('g', tagFilter(['a']))).toEqual(['ca']);
     const { letters } = await deadLetterResend.page('g', 0, 9);
     expect(letters.map(({ messageId }) => messageId)).toEqual(['id-claimed']);
+  });
+
+  test('makes a dead letter of a retry that its name had before it was a lane', async () => {
+    const { metadata, sends, deadLetterResend } = fixture.service;
+    await metadata.putTopic({ name: '%RETRY%lane', type: 'NORMAL', queues: 1, permission: 6 });
+    const id = encodeOffsetMessageId(parseStoredHost('127.0.0.1:1'), 0);
+    const userProperties = [
+      'RETRY_TOPIC',
+      'T',
+      propertyName.CHOSEN_QUEUE,
+      '0',
+      'ORIGIN_MESSAGE_ID',
+      id,
+    ];
+    await sends.send('%RETRY%lane', [
+      { ...testMessage('old', { userProperties }), delayMs: 3_600_000 },
+    ]);
+    await open();
+    await close();
+    expect(await consume('g')).toEqual([]);
+    expect((await deadLetterResend.page('g', 0, 9)).letters).toMatchObject([
+      { messageId: 'id-old' },
+    ]);
   });
 
   test('knows the filter of a group whose members have stopped', async () => {

@@ -10,6 +10,8 @@
  *   the topic was divided. So no later subscription changes the owner of a message.
  * - A canary reads a topic only with a filter that covers that one. So a lane's offset passes an
  *   unconsumed message only in the entry that copies the message to the group (lane-returns.ts).
+ * - A client adds to a lane's retries and dead letters only while it is open, and can send back only
+ *   the lane's own messages. A close gives them to a group on which the client has no permission.
  * - The rules of a closed lane stay until its group has passed its messages, also if the lane is
  *   deleted or opened again.
  *
@@ -22,10 +24,12 @@
 import { assert, errorText, isMqError, MqError, PeriodicTask } from '@raftmq/base';
 import { type LaneDefinition, type LaneRule, metadataEntry } from '@raftmq/broker-store/schema';
 import {
+  FilterSlicer,
   groupOfGroupTopic,
   retryTopic,
   storedQueueId,
   storedQueueOffset,
+  storedTopic,
   type Evaluation,
   type MessageFilter,
 } from '@raftmq/protocol';
@@ -176,6 +180,32 @@ export class Lanes {
       isLane: false,
       has: (record, evaluation) => !lanes.some((lane) => takes(lane, record, evaluation)),
     };
+  }
+
+  /**
+   * Checks a client's write to a retry or dead-letter topic. A consumer that is refused does not
+   * commit the message, so the close returns it.
+   * @throws MqError FORBIDDEN if the consumer group is a lane that is not open
+   */
+  checkWrite(group: string): void {
+    const lane = this.#options.tables.lanes.get(group);
+    if (lane === undefined ? !this.#definitions.has(group) : lane.state === 'open') return;
+    throw new MqError(
+      'FORBIDDEN',
+      `lane ${group} is not open, so it takes no retries or dead letters; stop this consumer, because a close gives its unconsumed messages to the lane's consumer group`,
+    );
+  }
+
+  /** Whether a consumer group may make a retry of a stored message. A lane may only of its own. */
+  async maySendBack(group: string, record: Buffer): Promise<boolean> {
+    const { tables, clock } = this.#options;
+    const lane = tables.lanes.get(group);
+    const topic = storedTopic(record);
+    if (lane === undefined || groupOfGroupTopic(topic) === group) return true;
+    if (!lane.topics.has(topic)) return false;
+    return new FilterSlicer(clock, 'deliveries').ask(record, (one, evaluation) =>
+      belongsToLane(lane, topic, one, evaluation),
+    );
   }
 
   /** The lane that a consumer group is, or else the one that it has and that is not closed. */
