@@ -42,6 +42,8 @@ const CLIENT_LIMITS = {
   frameBytesMax: MIB / 4,
   uncountedBytesMax: SMALL_REQUEST_BYTES,
   callsPerConnectionMax: 1_024,
+  // Above the limit on `Watch` calls of health checks.
+  anonymousCallsMax: 12_288,
   partialBytesMax: 16 * MIB,
   partialBytesPerAddressMax: 12 * MIB,
   partialBytesPerConnectionMax: MIB,

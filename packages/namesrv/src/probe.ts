@@ -71,6 +71,11 @@ export function namesrvMetrics(
       () => server.connectionProbe.refusedMemory,
     ),
     counter(
+      'raftmq_namesrv_calls_refused_limit_total',
+      'gRPC calls rejected because their connection, or all anonymous clients together, had too many open calls.',
+      () => server.connectionProbe.refusedCalls,
+    ),
+    counter(
       'raftmq_namesrv_connections_refused_total',
       'Connections rejected because of maxConnections.',
       () => server.listenerProbe.refusedOverLimit,

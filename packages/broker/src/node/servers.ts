@@ -109,6 +109,8 @@ import { workClassOf } from './work-classes.js';
 
 /** How long open calls may take to finish at shutdown. */
 const CLOSE_GRACE_MS = 1_000;
+/** Of all connections. Each call can hold 64 KiB of its request. */
+const UNAUTHENTICATED_CALLS_MAX = 1_024;
 /** The share of `maxConnections` that one address, such as a load balancer, may use. */
 const ONE_ADDRESS_SHARE = 0.75;
 const MINUTE_MS = 60_000;
@@ -247,6 +249,7 @@ export class Servers {
       limits: {
         receiveBytesMax: settings.maxReceiveFrameBytes,
         unauthenticatedMs: authorizer.isEnforced ? settings.unauthenticatedTimeoutMs : undefined,
+        anonymousCallsMax: authorizer.isEnforced ? UNAUTHENTICATED_CALLS_MAX : Infinity,
         maxConnections: settings.maxConnections,
         connectionsPerAddressMax: Math.ceil(settings.maxConnections * ONE_ADDRESS_SHARE),
         partialBytesMax: memory.shareBytes,

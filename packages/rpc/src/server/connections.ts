@@ -27,6 +27,8 @@ export class Connections implements ServerHost {
   readonly handlers: ServerHandlers;
   readonly pendingBytesMax: number;
   readonly uncountedBytesMax: number;
+  readonly anonymousCallsMax: number;
+  anonymousCalls = 0;
   pendingBytes = 0;
   unauthenticated: UnauthenticatedConnections | null = null;
   readonly #limits: ConnectionLimits;
@@ -44,7 +46,7 @@ export class Connections implements ServerHost {
     handlers: ServerHandlers,
     limits: ConnectionLimits,
     all: Pick<ConnectionLimits, 'partialBytesMax' | 'pendingBytesMax'> &
-      Pick<ServerHost, 'uncountedBytesMax'>,
+      Pick<ServerHost, 'uncountedBytesMax' | 'anonymousCallsMax'>,
     logger: Logger,
   ) {
     this.handlers = handlers;
@@ -52,6 +54,7 @@ export class Connections implements ServerHost {
     this.partialMemory = new ByteBudget(all.partialBytesMax);
     this.pendingBytesMax = all.pendingBytesMax;
     this.uncountedBytesMax = all.uncountedBytesMax;
+    this.anonymousCallsMax = all.anonymousCallsMax;
     this.#logger = logger;
     const { idleMs, keepaliveMs, keepaliveTimeoutMs, openingMs } = limits;
     const shortestMs = Math.min(idleMs, keepaliveMs, keepaliveTimeoutMs, openingMs);

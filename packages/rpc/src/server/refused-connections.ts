@@ -56,7 +56,7 @@ export class RefusedConnections {
       const runner = new CallRunner({ logger, errorStatus: undefined, hint: undefined });
       // Not UNIMPLEMENTED, which brokers and tools take for an older version of the server.
       runner.unknownStatus = () => ({ code: rpcStatus.FAILED_PRECONDITION, details });
-      const memory = { partialBytesMax: 0, uncountedBytesMax: 0 };
+      const memory = { partialBytesMax: 0, anonymousCallsMax: 0, uncountedBytesMax: 0 };
       server = new Connections(
         runner,
         this.#limits,

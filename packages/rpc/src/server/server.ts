@@ -77,6 +77,11 @@ export interface RpcServerLimits {
   readonly connectionsPerAddressMax: number;
   /** Concurrent calls on one connection; the client queues further calls. */
   readonly callsPerConnectionMax: number;
+  /**
+   * Concurrent gRPC calls of all connections on which no user or broker has authenticated. Beyond
+   * it, such a connection has two calls, and further ones are refused with REFUSED_STREAM.
+   */
+  readonly anonymousCallsMax: number;
   /** The longest duration of a call with a single request, even if it has no deadline. */
   readonly callMsMax: number;
   /** A connection without a call for this long is closed with GOAWAY. */
@@ -120,6 +125,7 @@ export const rpcServerLimits: RpcServerLimits = {
   maxConnections: 10_000,
   connectionsPerAddressMax: 5_000,
   callsPerConnectionMax: 16_384,
+  anonymousCallsMax: Infinity,
   callMsMax: 300_000,
   idleMs: 120_000,
   peekTimeoutMs: 10_000,
