@@ -8,7 +8,7 @@ import { isTest, packageNames, sources } from './sources.js';
  * the layer of its parent, unless it is listed itself.
  */
 const LAYERS: Readonly<Record<string, readonly string[]>> = {
-  base: ['.', 'os', 'config', 'disk', 'observability', 'shares'],
+  base: ['.', 'os', 'config', 'disk', 'net', 'observability', 'shares'],
   rpc: ['generated', '.', 'tls', 'http2', 'remoting', 'client', 'server'],
   protocol: [
     'generated',

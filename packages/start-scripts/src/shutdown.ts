@@ -9,9 +9,10 @@
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { connect, createServer, type AddressInfo } from 'node:net';
+import { connect, type AddressInfo } from 'node:net';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
+import { PortLimits } from '@raftmq/base';
 import { LOOPBACK, type Hosting } from './server.js';
 
 /** `proxy` is a broker that was started with `--enable-proxy`. */
@@ -74,19 +75,20 @@ export async function acceptShutdown(
 ): Promise<void> {
   const id = randomName();
   const token = randomName();
-  const server = createServer((socket) => {
-    socket.on('error', () => undefined);
-    const timer = setTimeout(() => socket.destroy(), GREETING_TIMEOUT_MS);
+  const limits = new PortLimits({
+    connectionsMax: MAX_CONNECTIONS,
+    timeoutMs: GREETING_TIMEOUT_MS,
+  });
+  const server = limits.createServer((socket) => {
     socket.write(id);
-    socket.once('data', (data: Buffer) => {
-      clearTimeout(timer);
+    socket.resume().once('data', (data: Buffer) => {
+      limits.authenticated(socket);
       // The connection stays open, so that its end marks the exit of this process.
       if (data.length === token.length && timingSafeEqual(data, Buffer.from(token)))
         onRequest((line) => socket.write(`${line}\n`));
       else socket.destroy();
     });
   });
-  server.maxConnections = MAX_CONNECTIONS;
   await once(server.listen(0, LOOPBACK), 'listening');
   const { port } = server.address() as AddressInfo;
   const file: RunFile = { kind, hostname: hostname(), pid: process.pid, port, id, token };

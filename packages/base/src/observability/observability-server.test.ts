@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { silentLogger } from '../logger.js';
 import { waitFor } from '../testing/index.js';
 import { Histogram } from './histogram.js';
-import { createMetricsRegistry, exposeMetrics } from './metrics.js';
+import { createMetricsRegistry, exposeMetrics, type Sample } from './metrics.js';
 import { ObservabilityServer } from './observability-server.js';
 
 const registry = createMetricsRegistry();
@@ -55,6 +55,11 @@ async function ask(path: string, method = 'GET', port = server.port): Promise<[n
   const call = request({ host: '127.0.0.1', port, path, method, agent: false }).end();
   const [response] = (await once(call, 'response')) as [IncomingMessage];
   return [response.statusCode!, await text(response)];
+}
+
+function closedFor(reason: string, of = server): number {
+  const samples = of.metrics()[0]!.read() as Sample[];
+  return samples.find(({ labels }) => labels['reason'] === reason)!.value;
 }
 
 test('exposes a histogram in the Prometheus format', async () => {
@@ -170,7 +175,7 @@ test('idle connections are closed, oldest first, so that health checks get throu
   for (const path of ['livez', 'readyz']) expect((await ask(`/${path}`))[0]).toBe(200);
   await waitFor(() => sockets[0]!.closed && sockets[1]!.closed, 'the oldest are closed');
   expect(sockets.at(-1)!.closed).toBe(false);
-  expect(server.metrics()[0]!.read()).toBeGreaterThanOrEqual(5);
+  expect(closedFor('connections')).toBeGreaterThanOrEqual(5);
   for (const socket of sockets) socket.destroy();
 });
 
@@ -184,4 +189,52 @@ test('concurrent scrapes share their collections', async () => {
   await waitFor(() => text.match(/^reads /gm)?.length === 10);
   socket.destroy();
   expect(reads).toBeLessThan(3);
+});
+
+const SCRAPE = 'GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n';
+
+/** A server whose collections the test controls. Its clients send a request, and read nothing. */
+async function withCollections(
+  collect: () => Promise<Buffer>,
+  use: (port: ObservabilityServer, unread: (request: string) => void) => Promise<void>,
+): Promise<void> {
+  const own = Object.assign(createMetricsRegistry(), { metrics: collect });
+  const options = { host: '127.0.0.1', port: 0, notReady: () => [], logger: silentLogger };
+  const port = new ObservabilityServer({ ...options, registry: own });
+  await port.start();
+  const sockets: Socket[] = [];
+  try {
+    await use(port, (request) => {
+      sockets.push(connect(port.port, '127.0.0.1').on('error', () => undefined));
+      sockets.at(-1)!.write(request);
+    });
+  } finally {
+    for (const socket of sockets) socket.destroy();
+    await port.close();
+  }
+}
+
+test('clients that do not read hold 32 MiB of collections, and a reader still gets a larger one', async () => {
+  let collections = 0;
+  const collect = () => Promise.resolve(Buffer.alloc(++collections > 4 ? 40 << 20 : 15 << 20));
+  await withCollections(collect, async (port, unread) => {
+    for (let count = 1; count <= 4; count++) {
+      unread(SCRAPE);
+      await waitFor(() => collections === count);
+    }
+    const [status, body] = await ask('/metrics', 'GET', port.port);
+    expect([status, body.length, closedFor('unread', port)]).toEqual([200, 40 << 20, 2]);
+  });
+});
+
+test('a scrape behind a flood of others gets the last collection, and does not wait', async () => {
+  let collections = 0;
+  const collect = () =>
+    ++collections === 1 ? Promise.resolve(Buffer.from('first')) : new Promise<Buffer>(() => null);
+  await withCollections(collect, async (port, unread) => {
+    await ask('/metrics', 'GET', port.port);
+    unread(SCRAPE.repeat(16));
+    await waitFor(() => collections === 2);
+    expect(await ask('/metrics', 'GET', port.port)).toEqual([200, 'first']);
+  });
 });

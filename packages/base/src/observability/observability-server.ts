@@ -6,13 +6,17 @@
  * add no allocation to the message path.
  */
 import { listen } from '../os/sockets.js';
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type AddressInfo, type Socket } from 'node:net';
 import { errorText, MqError } from '../errors.js';
 import { type Logger } from '../logger.js';
 import { showFirstBytes } from '../first-bytes.js';
+import { createHttpServer, inPieces } from '../net/http-limits.js';
+import { PortLimits } from '../net/port-limits.js';
 import { TLS_HANDSHAKE, type PortTls } from '../port-tls.js';
+import { counter } from './metric-kinds.js';
 import { type MetricsRegistry, type ProbedMetric } from './metrics.js';
+import { coalesced, Scrapes } from './scrapes.js';
 
 export interface ObservabilityOptions {
   readonly host: string;
@@ -40,8 +44,9 @@ export interface ObservabilityOptions {
 
 /** The most ports to try with `orNext`. */
 const PORTS_TRIED_MAX = 100;
-/** At this limit, each new connection closes an old one, so that health checks still get through. */
-const CONNECTIONS_MAX = 256;
+/** The timeout is above Prometheus's default of 10 s for a scrape. */
+const LIMITS = { connectionsMax: 256, timeoutMs: 30_000 };
+const REQUEST_BYTES_MAX = 32 * 1024;
 const REQUEST_TIMEOUT_MS = 10_000;
 /** The first letter of an HTTP method, except `PRI`, which starts HTTP/2. */
 const HTTP1_START = /^(?!PRI)[A-Z]/;
@@ -54,77 +59,54 @@ const HTTP1_START = /^(?!PRI)[A-Z]/;
 export class ObservabilityServer {
   readonly #options: ObservabilityOptions;
   readonly #server: Server;
-  /** The open connections, least recently used first, with their requests in flight. */
-  readonly #sockets = new Map<Socket, number>();
-  #evicted = 0;
-  #lastScrape: Promise<unknown> = Promise.resolve();
-  #nextScrape: Promise<Buffer> | null = null;
+  readonly #limits = new PortLimits(LIMITS);
+  readonly #scrapes: Scrapes;
+  readonly #endpoints: NonNullable<ObservabilityOptions['endpoints']>;
   #port: number;
 
   constructor(options: ObservabilityOptions) {
     this.#options = options;
     this.#port = options.port;
-    this.#server = createServer(
-      { headersTimeout: REQUEST_TIMEOUT_MS, requestTimeout: REQUEST_TIMEOUT_MS },
-      (request, response) => {
-        const { socket } = request;
-        this.#used(socket, 1);
-        response.once('close', () => this.#used(socket, -1));
+    this.#scrapes = new Scrapes(() => options.registry.metrics(), this.#limits);
+    this.#endpoints = new Map(
+      [...(options.endpoints ?? [])].map(([path, endpoint]) => [path, coalesced(endpoint)]),
+    );
+    this.#server = createHttpServer({
+      limits: this.#limits,
+      requestTimeoutMs: REQUEST_TIMEOUT_MS,
+      requestBytesMax: REQUEST_BYTES_MAX,
+      route: (socket, serve) => this.#route(socket, serve),
+      handle: (request, response) => {
         this.#respond(request, response).catch((error: unknown) => {
           options.logger.error({ error: errorText(error) }, 'metrics collection failed');
           if (!response.headersSent) response.writeHead(500);
           response.end();
         });
       },
-    );
-    const [serve] = this.#server.listeners('connection') as [(socket: Socket) => void];
-    this.#server.off('connection', serve);
-    this.#server.on('connection', (socket) => this.#arrived(socket, serve));
+    });
   }
 
-  #arrived(socket: Socket, serve: (socket: Socket) => void): void {
-    if (this.#sockets.size >= CONNECTIONS_MAX) this.#evict();
-    this.#sockets.set(socket, 0);
-    socket.once('close', () => this.#sockets.delete(socket));
+  #route(socket: Socket, serve: (socket: Socket) => void): void {
     showFirstBytes(socket, REQUEST_TIMEOUT_MS, (bytes) => {
       const { unknownPeer, tls } = this.#options;
       if (tls !== undefined && bytes[0] === TLS_HANDSHAKE && !('encrypted' in socket)) {
-        tls.secure(socket, (secured) => {
-          this.#sockets.delete(socket);
-          this.#arrived(secured, serve);
-        });
+        tls.secure(socket, (secured) => this.#route(secured, serve));
       } else if (unknownPeer === undefined || HTTP1_START.test(bytes.toString('latin1', 0, 3))) {
-        serve.call(this.#server, socket);
+        serve(socket);
         socket.resume();
       } else unknownPeer(socket);
     });
   }
 
-  #used(socket: Socket, moreRequests: number): void {
-    const requests = this.#sockets.get(socket);
-    if (requests === undefined) return;
-    this.#sockets.delete(socket);
-    this.#sockets.set(socket, requests + moreRequests);
-  }
-
-  /** Closes the connection that has been idle the longest; if none is idle, the oldest request. */
-  #evict(): void {
-    const open = [...this.#sockets];
-    const [socket] = open.find(([, requests]) => requests === 0) ?? open[0]!;
-    this.#sockets.delete(socket);
-    this.#evicted++;
-    socket.destroy();
-  }
-
   /** The metrics of this port, for the owner to expose. */
   metrics(): ProbedMetric[] {
     return [
-      {
-        name: 'raftmq_metrics_connections_evicted_total',
-        help: 'Connections to the metrics port that were closed to admit a new connection.',
-        kind: 'counter',
-        read: () => this.#evicted,
-      },
+      counter(
+        'raftmq_metrics_connections_closed_total',
+        'Connections to the metrics port that were closed at a limit for unauthenticated connections.',
+        () => this.#limits.closed(),
+        ['reason'],
+      ),
     ];
   }
 
@@ -166,22 +148,8 @@ export class ObservabilityServer {
   close(): Promise<void> {
     return new Promise((resolve) => {
       this.#server.close(() => resolve());
-      for (const socket of this.#sockets.keys()) socket.destroy();
+      this.#limits.closeAll();
     });
-  }
-
-  /** One collection runs at a time. The requests that arrive during it share the next one. */
-  #scrape(): Promise<Buffer> {
-    if (this.#nextScrape !== null) return this.#nextScrape;
-    this.#nextScrape = this.#lastScrape.then(() => {
-      this.#nextScrape = null;
-      return this.#options.registry.metrics();
-    });
-    this.#lastScrape = this.#nextScrape.then(
-      () => null,
-      () => null,
-    );
-    return this.#nextScrape;
   }
 
   async #respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -192,17 +160,23 @@ export class ObservabilityServer {
       return;
     }
     const [path, query] = (request.url ?? '').split('?', 2);
-    const endpoint = this.#options.endpoints?.get(path!);
+    const endpoint = this.#endpoints.get(path!);
     if (endpoint !== undefined) {
-      const { status, body } = await endpoint();
+      const { status, body } = await this.#limits.work(request.socket, endpoint);
       return send(response, status, 'application/json', JSON.stringify(body));
     }
     switch (path) {
       case '/metrics': {
         const { registry, tls } = this.#options;
         const error = tls?.refusalOf(request.socket) ?? null;
-        if (error === null) send(response, 200, registry.contentType, await this.#scrape());
-        else send(response, 403, 'application/json', JSON.stringify({ error }));
+        if (error !== null)
+          return send(response, 403, 'application/json', JSON.stringify({ error }));
+        const body = await this.#scrapes.bodyFor(response);
+        response.writeHead(200, {
+          'content-type': registry.contentType,
+          'content-length': body.length,
+        });
+        inPieces(body).pipe(response);
         break;
       }
       case '/livez':
@@ -232,7 +206,7 @@ function send(
   response: ServerResponse,
   status: number,
   type: string,
-  body: string | Buffer,
+  body: string,
   headers: Record<string, string> = {},
 ): void {
   response.writeHead(status, {

@@ -144,7 +144,7 @@ function prepareDirectory(path: string): void {
 async function listenAsHolder(address: string, dataDirectory: string): Promise<Server> {
   const server = createServer((socket) => {
     socket.on('error', () => undefined); // The client disconnected.
-    socket.end(String(process.pid));
+    socket.end(String(process.pid), () => socket.destroy());
   });
   server.unref();
   try {

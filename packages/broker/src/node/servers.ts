@@ -484,6 +484,7 @@ export class Servers {
       ...apiMetrics(services.probe, this.#server.probe, messaging),
       ...this.#server.grpcMetrics(),
       ...raftMetrics(driver, brokerGroup),
+      parts.replica.transport.portMetric(),
       ...balancerMetrics(parts.balancer, brokerGroup),
       ...stateMetrics(state, parts.groupClock, brokerGroup),
       ...migrationMetrics(state.tables.metadata, parts.clock),

@@ -144,7 +144,12 @@ async function open(
     tls: tls.port('metrics'),
     logger,
   });
-  exposeMetrics(registry, [...witnessMetrics(driver), ...tls.metrics()]);
+  exposeMetrics(registry, [
+    ...witnessMetrics(driver),
+    ...tls.metrics(),
+    transport.portMetric(),
+    ...observability.metrics(),
+  ]);
   await observability.start();
   lifecycle.opened('metrics port', () => observability.close());
   return { raftPort: transport.port, metricsPort: observability.port };

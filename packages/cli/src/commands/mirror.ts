@@ -177,6 +177,7 @@ async function serve(
     },
     logger: silentLogger,
   });
+  exposeMetrics(registry, server.metrics());
   await server.start();
   return server;
 }

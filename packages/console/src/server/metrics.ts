@@ -1,15 +1,23 @@
-import { createMetricsRegistry, exposeMetrics, shareMetrics } from '@raftmq/base';
+import {
+  counter,
+  createMetricsRegistry,
+  exposeMetrics,
+  Scrapes,
+  shareMetrics,
+  type PortLimits,
+} from '@raftmq/base';
 import { type Authenticator } from './authenticator.js';
-import { type Connections } from './connections.js';
 import { type Dispatcher } from './dispatcher.js';
 
 /** The metrics of the console itself. They need no login, so they name no user, topic or group. */
 export class ConsoleMetrics {
   readonly #registry = createMetricsRegistry();
   readonly #responses = new Map<number, number>();
+  readonly scrapes: Scrapes;
   readonly contentType = this.#registry.contentType;
 
-  constructor(authenticator: Authenticator, dispatcher: Dispatcher, connections: Connections) {
+  constructor(authenticator: Authenticator, dispatcher: Dispatcher, limits: PortLimits) {
+    this.scrapes = new Scrapes(() => this.#registry.metrics(), limits);
     exposeMetrics(this.#registry, [
       {
         kind: 'counter',
@@ -64,21 +72,17 @@ export class ConsoleMetrics {
         help: 'Series of rates and lag that the console keeps for charts, at most 1200.',
         read: () => authenticator.sampler.seriesCount,
       },
-      {
-        kind: 'counter',
-        name: 'raftmq_console_evicted_connections_total',
-        help: 'Idle connections that the console closed because 1024 were open.',
-        read: () => connections.evicted,
-      },
+      counter(
+        'raftmq_console_connections_closed_total',
+        'Connections to the console that were closed at a limit for unauthenticated connections.',
+        () => limits.closed(),
+        ['reason'],
+      ),
       ...shareMetrics([dispatcher.userShares, dispatcher.bodies.userShares]),
     ]);
   }
 
   count(status: number): void {
     this.#responses.set(status, (this.#responses.get(status) ?? 0) + 1);
-  }
-
-  text(): Promise<Buffer> {
-    return this.#registry.metrics();
   }
 }

@@ -3,6 +3,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { extname, join, sep } from 'node:path';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
+import { inPieces } from '@raftmq/base';
 import { type FastifyReply, type FastifyRequest } from 'fastify';
 import { HttpError } from '../errors.js';
 import { pagePolicy } from './browser-guard.js';
@@ -49,8 +50,12 @@ export class Pages {
     void reply.header('vary', 'accept-encoding');
     // The name of an asset contains the hash of its content.
     if (isAsset) void reply.header('cache-control', 'public, max-age=31536000, immutable');
-    if (!/\bgzip\b/.test(request.headers['accept-encoding'] ?? '')) return file.bytes;
-    void reply.header('content-encoding', 'gzip');
-    return (file.compressed ??= promisify(gzip)(file.bytes));
+    const isCompressed = /\bgzip\b/.test(request.headers['accept-encoding'] ?? '');
+    if (isCompressed) void reply.header('content-encoding', 'gzip');
+    const body = isCompressed
+      ? await (file.compressed ??= promisify(gzip)(file.bytes))
+      : file.bytes;
+    void reply.header('content-length', body.length);
+    return inPieces(body);
   }
 }

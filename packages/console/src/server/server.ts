@@ -8,7 +8,15 @@
 import { readFileSync } from 'node:fs';
 import { type Server as HttpsServer } from 'node:https';
 import { type AddressInfo } from 'node:net';
-import { errorText, formatHostPort, MqError, silentLogger, requireUnusedPort } from '@raftmq/base';
+import {
+  createHttpServer,
+  errorText,
+  formatHostPort,
+  MqError,
+  PortLimits,
+  silentLogger,
+  requireUnusedPort,
+} from '@raftmq/base';
 import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import { routes } from '../api/index.js';
 import { HttpError, responseFor } from '../errors.js';
@@ -16,7 +24,6 @@ import { type AnyRoute } from '../route.js';
 import { SAMPLE_INTERVAL_MS } from '../sampler.js';
 import { Authenticator, loopbackOnly } from './authenticator.js';
 import { checkHost, isLoopback, SECURITY_HEADERS } from './browser-guard.js';
-import { Connections } from './connections.js';
 import { Dispatcher } from './dispatcher.js';
 import { ConsoleMetrics } from './metrics.js';
 import { type ConsoleOptions } from './options.js';
@@ -27,6 +34,9 @@ const MAX_LOGIN_BODY_BYTES = 8 * 1024;
 const MAX_REQUESTS = 128;
 const MAX_CONNECTIONS = 1_024;
 const REQUEST_TIMEOUT_MS = 30_000;
+/** Longer than the idle timeout of common proxies, so that the proxy closes first. */
+const KEEP_ALIVE_MS = 72_000;
+const CLIENT_TIMEOUT_MS = 90_000;
 const CLEANUP_INTERVAL_MS = 60_000;
 
 /** A console that is listening. */
@@ -44,9 +54,13 @@ export interface RunningConsole {
 export async function startConsole(given: ConsoleOptions): Promise<RunningConsole> {
   const options = withDefaults(given);
   const { host, https, logger } = options;
-  const app = createApp(options);
+  const limits = new PortLimits({
+    connectionsMax: options.maxConnections,
+    timeoutMs: CLIENT_TIMEOUT_MS,
+  });
+  const app = createApp(options, limits);
   const authenticator = new Authenticator(options);
-  addRoutes(app, options, authenticator);
+  addRoutes(app, options, authenticator, limits);
   const cleanupTimer = setInterval(() => {
     authenticator.sessions.sweep();
     authenticator.callers.sweep();
@@ -59,6 +73,7 @@ export async function startConsole(given: ConsoleOptions): Promise<RunningConsol
   const stop = async (): Promise<void> => {
     clearInterval(cleanupTimer);
     authenticator.sampler.stop();
+    limits.closeAll();
     await app.close();
     authenticator.callers.close();
   };
@@ -108,7 +123,7 @@ function readCertificate(files: NonNullable<ConsoleOptions['https']>): object {
   return { cert: readFileSync(files.certificateFile), key: readFileSync(files.keyFile) };
 }
 
-function createApp(options: Required<ConsoleOptions>): FastifyInstance {
+function createApp(options: Required<ConsoleOptions>, limits: PortLimits): FastifyInstance {
   const { https, trustedProxies, logger } = options;
   const fail = (error: unknown, request: FastifyRequest, reply: FastifyReply): void => {
     let response = responseFor(fromFastify(error));
@@ -126,10 +141,18 @@ function createApp(options: Required<ConsoleOptions>): FastifyInstance {
   let app: FastifyInstance;
   try {
     app = fastify({
-      ...(https === null ? {} : { https: readCertificate(https) }),
+      serverFactory: (handle) => {
+        const server = createHttpServer({
+          limits,
+          handle,
+          requestTimeoutMs: REQUEST_TIMEOUT_MS,
+          https: https === null ? undefined : readCertificate(https),
+        });
+        server.keepAliveTimeout = KEEP_ALIVE_MS;
+        return server;
+      },
       trustProxy: trustedProxies.length === 0 ? false : [...trustedProxies],
       bodyLimit: MAX_BODY_BYTES,
-      requestTimeout: REQUEST_TIMEOUT_MS,
       forceCloseConnections: true,
       routerOptions: { maxParamLength: 2_048 },
       frameworkErrors: fail,
@@ -158,14 +181,13 @@ function addRoutes(
   app: FastifyInstance,
   options: Required<ConsoleOptions>,
   authenticator: Authenticator,
+  limits: PortLimits,
 ): void {
   const { pathPrefix } = options;
   const dispatcher = new Dispatcher(options, authenticator);
   acceptJson(app, dispatcher);
   const pages = new Pages(options.pagesDirectory, pathPrefix);
-  const connections = new Connections(options.maxConnections);
-  app.server.on('connection', (socket) => connections.add(socket));
-  const metrics = new ConsoleMetrics(authenticator, dispatcher, connections);
+  const metrics = new ConsoleMetrics(authenticator, dispatcher, limits);
   const healthPaths = new Set(['/healthz', `${pathPrefix}/healthz`]);
   app.addHook('onRequest', async (request, reply) => {
     void reply.headers(SECURITY_HEADERS);
@@ -174,7 +196,7 @@ function addRoutes(
   app.addHook('onResponse', async (_, reply) => metrics.count(reply.statusCode));
   for (const path of healthPaths) app.get(path, async () => 'ok\n');
   app.get('/metrics', async (_, reply) =>
-    reply.type(metrics.contentType).send(await metrics.text()),
+    reply.type(metrics.contentType).send(await metrics.scrapes.bodyFor(reply.raw)),
   );
   for (const [key, route] of Object.entries<AnyRoute>(routes)) {
     const [method, path] = key.split(' ') as [string, string];
@@ -186,7 +208,7 @@ function addRoutes(
         : (route.maxRequestBytes ?? MAX_BODY_BYTES),
       onRequest: (request) => dispatcher.admit(route, request),
       handler: async (request, reply) => {
-        const text = await connections.use(request.socket, () =>
+        const text = await limits.work(request.socket, () =>
           dispatcher.dispatch(route, request, reply),
         );
         return reply.type('application/json').send(`${text}\n`);

@@ -149,6 +149,7 @@ export class Acceptor {
         refused,
       );
     }
+    origin.identified();
     this.#options.accepted(hello).then(
       ({ known, hasLog }) => respond(known, hasLog),
       () => connection.close(),

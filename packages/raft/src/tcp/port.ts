@@ -1,8 +1,9 @@
 import { type Socket } from 'node:net';
-import { showFirstBytes, TLS_HANDSHAKE, type PortTls } from '@raftmq/base';
+import { showFirstBytes, TLS_HANDSHAKE, type PortLimits, type PortTls } from '@raftmq/base';
 import { Connection, type ConnectionOptions } from './connection.js';
 
 interface RaftPortOptions extends ConnectionOptions {
+  readonly limits: PortLimits;
   readonly tls: PortTls | undefined;
   /** A connection must send its first bytes and finish its TLS handshake within this time. */
   readonly timeoutMs: number;
@@ -16,6 +17,8 @@ export interface Origin {
   /** Why the TLS policy refuses the connection; null if it does not. */
   readonly refusal: string | null;
   readonly hasWitnessCertificate: boolean;
+  /** Lifts the limits of an unauthenticated connection, once its hello is accepted. */
+  readonly identified: () => void;
 }
 
 /** Applies the TLS policy to the connections that arrive at the Raft port. */
@@ -30,14 +33,22 @@ export class RaftPort {
 
   /** Takes ownership of a paused, unread socket. */
   take(socket: Socket): void {
-    const { tls, timeoutMs, clock, accept } = this.#options;
+    const { limits, tls, timeoutMs, clock, accept } = this.#options;
     const address = `${socket.remoteAddress ?? '?'}:${socket.remotePort ?? 0}`;
-    const originOf = (ready: Socket): Origin => ({
-      address,
-      refusal: tls?.refusalOf(ready) ?? null,
-      hasWitnessCertificate: tls?.hasWitnessCertificate(ready) ?? false,
-    });
-    if (tls === undefined) return accept(new Connection(socket, this.#options), originOf(socket));
+    const open = (ready: Socket): Connection => {
+      const origin: Origin = {
+        address,
+        refusal: tls?.refusalOf(ready) ?? null,
+        hasWitnessCertificate: tls?.hasWitnessCertificate(ready) ?? false,
+        identified: () => limits.authenticated(socket),
+      };
+      const connection = new Connection(ready, this.#options);
+      limits.closeWith(socket, () => connection.destroy());
+      limits.progressed(socket);
+      accept(connection, origin);
+      return connection;
+    };
+    if (tls === undefined) return void open(socket);
     const cancelTimer = clock.setTimer(timeoutMs, () => socket.destroy());
     const opened = (): void => {
       cancelTimer();
@@ -45,9 +56,7 @@ export class RaftPort {
     };
     const serve = (ready: Socket, first: Buffer | null): void => {
       opened();
-      const origin = originOf(ready);
-      const connection = new Connection(ready, this.#options);
-      accept(connection, origin);
+      const connection = open(ready);
       if (first !== null) connection.received(first);
     };
     this.#opening.add(socket);

@@ -260,8 +260,8 @@ interface UnknownPeer {
   readonly end: () => Error | null | undefined;
 }
 
-function unknownPeer(node: Node): UnknownPeer {
-  const connection = dial(address(node), { clock: systemClock, keepaliveMs: 2_000 });
+function unknownPeer(node: Node, keepaliveMs = 2_000): UnknownPeer {
+  const connection = dial(address(node), { clock: systemClock, keepaliveMs });
   closers.push(() => connection.destroy());
   const responses: HelloResponse[] = [];
   let end: Error | null | undefined;
@@ -285,6 +285,29 @@ const peer: Identity = {
 /** Knows a node 1 that never listens. */
 const startSingle = (options: Partial<TcpTransportOptions> = {}): Promise<Node> =>
   startNode(0, new Map([[1, '127.0.0.1:1']]), options);
+
+test('silent connections from its own address neither keep out a peer nor displace it', async () => {
+  // No connection times out, so only an eviction frees a place.
+  const node = await startSingle({ limits: { helloTimeoutMs: 600_000, keepaliveMs: 600_000 } });
+  const flood = async (): Promise<void> => {
+    const silent: UnknownPeer[] = [];
+    for (let count = 0; count < 100; count++) silent.push(unknownPeer(node, 600_000));
+    const open = (): number => silent.filter(({ end }) => end() === undefined).length;
+    await waitFor(() => open() === 64, 'the oldest are closed');
+  };
+  await flood();
+  const { connection, responses, end } = unknownPeer(node, 600_000);
+  connection.send(encodeHello(peer, 0), []);
+  await waitFor(() => responses.length > 0 || end() !== undefined, 'a response');
+  expect(responses).toMatchObject([{ refused: '' }]);
+  await flood();
+  connection.send(encodeHead(vote(1, 0, 1)), []);
+  await waitFor(() => node.received.length === 1, 'the peer is still connected');
+  expect(node.transport.portMetric().read()).toContainEqual({
+    labels: { reason: 'connections' },
+    value: 136,
+  });
+});
 
 describe('a hello is refused with the reason, and no message behind it is read:', () => {
   test.each([

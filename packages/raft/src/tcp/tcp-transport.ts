@@ -17,14 +17,17 @@
  * The broker creates the transport; RaftDriver uses it through the `Transport` interface.
  */
 
-import { createServer, type AddressInfo, type Server } from 'node:net';
+import { type AddressInfo, type Server } from 'node:net';
 import {
   assert,
+  counter,
   errorText,
   MqError,
+  PortLimits,
   systemClock,
   type Logger,
   type PortTls,
+  type ProbedMetric,
   listen,
   type SchedulingClock,
 } from '@raftmq/base';
@@ -124,7 +127,8 @@ const tcpTransportLimits: TcpTransportLimits = {
   termJumpMax: 2 ** 25,
 };
 
-const CONNECTIONS_MAX = 64;
+/** Connections without an accepted hello. Those of peers do not count, and are never evicted. */
+const UNIDENTIFIED_CONNECTIONS_MAX = 64;
 const WITNESS_DISOWNS =
   'the witness has met another process with the node ID of this replica: stop that process, and restart this replica. If there is none, replace the witness';
 
@@ -145,6 +149,7 @@ export class TcpTransport implements Transport {
   readonly #reports: ReportCalls;
   readonly #acceptor: Acceptor;
   readonly #port: RaftPort;
+  readonly #portLimits: PortLimits;
   readonly #server: Server;
   #receiver: TransportReceiver | null = null;
   readonly #roster: Roster;
@@ -186,17 +191,20 @@ export class TcpTransport implements Transport {
       },
       received: (message) => this.#received(message),
     });
+    this.#portLimits = new PortLimits({
+      connectionsMax: UNIDENTIFIED_CONNECTIONS_MAX,
+      // The TLS handshake and the hello have a timeout each, which tells the peer the reason.
+      timeoutMs: 3 * helloTimeoutMs,
+    });
     this.#port = new RaftPort({
+      limits: this.#portLimits,
       tls: options.tls,
       timeoutMs: helloTimeoutMs,
       clock,
       keepaliveMs,
       accept: (connection, origin) => this.#acceptor.accept(connection, origin),
     });
-    this.#server = createServer({ noDelay: true, pauseOnConnect: true }, (socket) =>
-      this.#port.take(socket),
-    );
-    this.#server.maxConnections = CONNECTIONS_MAX;
+    this.#server = this.#portLimits.createServer((socket) => this.#port.take(socket));
     peerRegistry.onAdmitted.add(() => {
       for (const link of this.#links.values()) link.announce();
       // A witness that knew an earlier directory of this replica accepts the admitted one.
@@ -230,6 +238,16 @@ export class TcpTransport implements Transport {
   /** Connections rejected before they were identified as a peer. */
   get refusedUnknownPeers(): number {
     return this.#acceptor.refusedUnknownPeers;
+  }
+
+  /** The metric of the limits of the Raft port. */
+  portMetric(): ProbedMetric {
+    return counter(
+      'raftmq_raft_connections_closed_total',
+      'Connections to the Raft port that were closed at a limit for unauthenticated connections.',
+      () => this.#portLimits.closed(),
+      ['reason'],
+    );
   }
 
   /** @throws MqError CONFIG_INVALID if the Raft port cannot be opened */
