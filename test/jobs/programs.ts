@@ -69,6 +69,11 @@ const SOAK: Readonly<Record<string, Program>> = {
     tools: ['mkfs'],
     needsRoot: true,
   },
+  'hostile-tenant': {
+    source: 'soak/hostile-tenant/main.ts',
+    kind: 'check',
+    summary: 'a hostile tenant and an anonymous client at every listener, beside another tenant',
+  },
   kubernetes: {
     source: 'jobs/kubernetes/main.ts',
     kind: 'check',

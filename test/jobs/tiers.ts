@@ -148,6 +148,7 @@ export const RELEASE: Readonly<Record<string, Row>> = {
     ...cluster('nameservers/rocketmq-link.ts'),
     ...conformance('live-migration'),
   ],
+  'soak-hostile-tenant': ['exclusive', 2.5, ...base('net'), ...api('quota')],
   'soak-overload-java-remoting': ['exclusive', 3.5, ...rpc('remoting'), ...base('shares')],
   'soak-overload-follower': ['exclusive', 3.5, ...rpc('http2'), ...base('shares')],
   'bench-regression': [
