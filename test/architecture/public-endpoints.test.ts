@@ -40,7 +40,7 @@ function publicPaths(): string[] {
 
 test('only the known files define HTTP paths', () => {
   const server =
-    /\bcreateServer\b[^;]*'node:https?2?'|\bfastify\(|ReadonlyMap<string, \(\) => Promise<\{ status/;
+    /(?<!function )\bcreateHttpServer\(|\bfastify\(|ReadonlyMap<string, \(\) => Promise<\{ status/;
   expect(filesWith(server)).toEqual(HTTP_FILES);
   const withEndpoints =
     /new ObservabilityServer\(\{(?:(?!\}\);)[^])*\bendpoints\b(?!: quorumEndpoints\()/;
