@@ -1,6 +1,7 @@
 import { EventEmitter } from 'node:events';
 import { type Socket } from 'node:net';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { systemScheduler } from '../scheduler.js';
 import { PortLimits } from './port-limits.js';
 
 let limits: PortLimits;
@@ -34,6 +35,12 @@ test('an address that fills the port displaces only its own connections, oldest 
   expect(other.destroyed).toBe(false);
   expect(stillOpen(sockets)).toEqual(sockets.slice(-15));
   expect(limits.closed()).toContainEqual({ labels: { reason: 'connections' }, value: 85 });
+});
+
+test('a new connection counts as work for clients, so that the round goes on for the next one', () => {
+  systemScheduler.enter('background');
+  open();
+  expect(systemScheduler.current).toBe('clients');
 });
 
 test('authenticated connections, and those with a request at work, outlast a flood and the timeout', () => {

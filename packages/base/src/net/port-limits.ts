@@ -7,6 +7,7 @@
  * has the most, so a health check or a peer gets through, also from the address of a flood.
  */
 import { createServer, type Server, type Socket } from 'node:net';
+import { systemScheduler } from '../scheduler.js';
 
 type CloseReason = 'connections' | 'timeout' | 'requests' | 'too_large' | 'unread';
 
@@ -58,6 +59,8 @@ export class PortLimits {
 
   /** Counts a new connection. Returns false, after closing it, if its peer has already reset it. */
   admit(socket: Socket): boolean {
+    // Node.js accepts one connection per turn. Without a class, each would wait for a whole round.
+    systemScheduler.enter('clients');
     // Never removed: a reset while the socket changes owners must not become an uncaught error.
     socket.on('error', () => undefined);
     const { remoteAddress: address } = socket;

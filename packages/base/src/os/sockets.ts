@@ -18,12 +18,17 @@ const LOOPBACK_OF: Readonly<Record<string, readonly string[]>> = {
 const SET_LINGER = `for (let fd = 3; fd < Number(process.argv[1]); fd++)
   new (require('node:net').Socket)({ fd, readable: false }).on('error', () => {}).resetAndDestroy()`;
 const CHILD_TIMEOUT_MS = 30_000;
+/**
+ * The connections that the kernel keeps for a listener until it accepts them; Linux allows at most
+ * `net.core.somaxconn`. After a failover, all clients come at once, and one that finds the backlog
+ * full tries again only after 1, 3, 7 and 15 s.
+ */
+export const BACKLOG = 16_384;
 
 /** Where a server listens. Port 0 selects a free port. */
 export interface ListenAddress {
   readonly host: string;
   readonly port: number;
-  readonly backlog?: number;
 }
 
 /**
@@ -33,7 +38,7 @@ export interface ListenAddress {
  */
 export async function listen(server: Server, address: ListenAddress): Promise<void> {
   if (sharesPorts()) await requireUnusedPort(address);
-  await once(server.listen(address), 'listening');
+  await once(server.listen({ ...address, backlog: BACKLOG }), 'listening');
 }
 
 /**

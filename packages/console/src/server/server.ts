@@ -9,6 +9,7 @@ import { readFileSync } from 'node:fs';
 import { type Server as HttpsServer } from 'node:https';
 import { type AddressInfo } from 'node:net';
 import {
+  BACKLOG,
   createHttpServer,
   errorText,
   formatHostPort,
@@ -84,7 +85,7 @@ export async function startConsole(given: ConsoleOptions): Promise<RunningConsol
       if (identity !== null && identity.mode !== 'enforce') throw new Error(loopbackOnly(identity));
     }
     await requireUnusedPort({ host, port: options.port });
-    await app.listen({ host, port: options.port });
+    await app.listen({ host, port: options.port, backlog: BACKLOG });
   } catch (error) {
     await stop();
     const address = formatHostPort(host, options.port);

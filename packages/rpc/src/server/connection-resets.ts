@@ -8,7 +8,7 @@
 
 import { connect, type Server, type Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
-import { errorText, type Logger, resetOnClose } from '@raftmq/base';
+import { BACKLOG, errorText, type Logger, resetOnClose } from '@raftmq/base';
 
 /** A connection by its two ends. The server's IP address is known from the context. */
 export interface TcpConnection {
@@ -27,12 +27,6 @@ export interface ListeningPorts {
   readonly logger: Logger;
 }
 
-/**
- * The connections that the kernel keeps for a listener until it accepts them; Linux allows at most
- * `net.core.somaxconn`. After a failover, all clients come at once, and one that finds the backlog
- * full tries again only after 1, 3, 7 and 15 s.
- */
-export const BACKLOG = 16_384;
 /** Sockets for one child process, and connects for one closing of a listener. */
 const BATCH = 512;
 /** Long enough for one retransmission of the SYN. */

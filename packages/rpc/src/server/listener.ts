@@ -9,7 +9,7 @@ import {
   listen,
 } from '@raftmq/base';
 import { type ShareWatcher } from '../address-shares.js';
-import { BACKLOG, ConnectionResets } from './connection-resets.js';
+import { ConnectionResets } from './connection-resets.js';
 import { AddressRanges } from './address-ranges.js';
 import { type UnauthenticatedConnections } from '../remoting/unauthenticated.js';
 import { wrongPortResponse } from './wrong-port-hint.js';
@@ -133,7 +133,7 @@ export class Listener {
       pauseOnConnect: true,
     });
     server.on('connection', (accepted) => this.#arrived(accepted));
-    await listen(server, { host, port, backlog: BACKLOG }).catch((error: unknown) => {
+    await listen(server, { host, port }).catch((error: unknown) => {
       const hint = 'choose another port or stop the process that uses it';
       const message = `cannot listen on ${host}:${port}: ${errorText(error)}; ${hint}`;
       throw new MqError('CONFIG_INVALID', message, { cause: error });
