@@ -16,7 +16,7 @@ import { constants, setPriority } from 'node:os';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { errorText, parseHostPort } from '@raftmq/base';
+import { errorText, lowerPriority, parseHostPort } from '@raftmq/base';
 import { buildCommit, launcherOf } from '../../baseline.js';
 import { numberOf } from '../../bench/turns.js';
 import { CHECKOUT, compiled } from '../../checkout.js';
@@ -147,7 +147,7 @@ async function attack(
 ): Promise<Parameters<typeof verdict>> {
   const child = fork(compiled('soak/hostile-tenant/attackers.ts'), [name, JSON.stringify(targets)]);
   // Real attackers have their own machines, and do not take the servers' cores.
-  setPriority(child.pid!, constants.priority.PRIORITY_BELOW_NORMAL);
+  setPriority(child.pid!, constants.priority.PRIORITY_LOW);
   let counts: string[] = [];
   child.on('message', (all) => (counts = Object.entries(all).map(([what, n]) => `${n} ${what}`)));
   while (!end.aborted) await pause(200);
@@ -259,6 +259,8 @@ async function main(): Promise<void> {
   const launcher = launcherOf(
     values.base === undefined ? values.checkout : buildCommit(values.base),
   );
+  // The console lowers its priority to this, which has no effect in a pod of its own.
+  lowerPriority();
   const cluster = await createCluster({
     processes: true,
     launcher,
