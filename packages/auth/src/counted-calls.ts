@@ -17,9 +17,12 @@ import {
 } from '@raftmq/rpc';
 import { callerOf, shareUserOf, type Caller } from './caller.js';
 import { isOffsetQuery } from './misread-failures.js';
+import { isPoll } from './remoting-polls.js';
 
 /** What a call is charged in addition to its request. */
 const CALL_BYTES = 1024;
+/** What a long call must leave free in its user's share, as a part of what the user holds. */
+const HEADROOM_FRACTION = 1 / 16;
 
 /** A sender that must wait is paused, which a refusal here would turn into a lost one-way send. */
 const SEND_METHODS: ReadonlySet<string> = new Set([
@@ -39,6 +42,11 @@ function payerOf(caller: Caller): ShareUser {
   return caller.isBroker || SEND_METHODS.has(caller.method) ? null : shareUserOf(caller);
 }
 
+/** Consumers repeat their polls at once, so a share full of polls would never admit an acknowledgment. */
+function headroomOf(pool: SharedPool, user: ShareUser): number {
+  return Math.floor(pool.userShares.heldBy(user) * HEADROOM_FRACTION);
+}
+
 /**
  * Wraps a gRPC method so that its calls are counted.
  * @param responseTo encodes the response to a refused call, or throws
@@ -56,7 +64,7 @@ export function countedMethod(
         const user = payerOf(callerOf(context));
         if (user === null) return raw.handler(request, writer, context);
         const sizeBytes = callBytesOf(request.length);
-        const refusal = pool.refusal(user, sizeBytes);
+        const refusal = pool.refusal(user, sizeBytes + headroomOf(pool, user));
         if (refusal === null)
           return whileHeld(pool, user, sizeBytes, () => raw.handler(request, writer, context));
         writer.write(responseTo(refusal, context));
@@ -89,16 +97,17 @@ export function countedMethod(
 /** Runs the handler of a remoting request, and counts the request until it has a response. */
 export function countedRequest(
   pool: SharedPool,
-  { sizeBytes: requestBytes }: Frame,
+  request: Frame,
   caller: Caller,
   handle: () => Promise<FrameContent>,
 ): Promise<FrameContent> {
   const user = payerOf(caller);
   if (user === null) return handle();
-  const sizeBytes = callBytesOf(requestBytes);
+  const sizeBytes = callBytesOf(request.sizeBytes);
+  const neededBytes = sizeBytes + (isPoll(request) ? headroomOf(pool, user) : 0);
   // A client may misread the refusal of an offset query. A genuine one is small.
-  const isExempt = isOffsetQuery(caller) && requestBytes <= CALL_BYTES;
-  const refusal = isExempt ? null : pool.refusal(user, sizeBytes);
+  const isExempt = isOffsetQuery(caller) && request.sizeBytes <= CALL_BYTES;
+  const refusal = isExempt ? null : pool.refusal(user, neededBytes);
   if (refusal !== null) return Promise.resolve(failureResponse(refusal));
   return whileHeld(pool, user, sizeBytes, handle);
 }

@@ -9,6 +9,7 @@ import {
   type Cluster,
   type ClusterNode,
 } from '../../harness/index.js';
+import { pullFields } from '../../harness/remoting-client.js';
 
 const MIB = 1024 * 1024;
 const topic = { name: 'orders' };
@@ -61,27 +62,43 @@ test('the waiting calls of one user leave memory for others, and do not stop its
   const polls: OpenCall[] = [];
   const waiting = () => node.metric('raftmq_poll_waiting');
   // Smaller and smaller requests fill the share, until not even an empty one fits.
-  for (const sizeBytes of [3 * MIB, 256 * 1024, 16 * 1024, 0])
-    for (let isRefused = false; !isRefused && polls.length < 100;) {
-      const poll = caller.open('ReceiveMessage', {
-        group: { name: 'g' },
-        messageQueue: { topic, id: -1, broker: { endpoints: endpoints(sizeBytes) } },
-        filterExpression: { type: 1, expression: '*' },
-        batchSize: 1,
-        invisibleDuration: { seconds: 30 },
-        longPollingTimeout: { seconds: 50 },
-      });
-      const hasResponse = () => poll.responses.length > 0;
-      await waitFor(async () => hasResponse() || (await waiting()) > polls.length, 'a poll waits');
-      isRefused = hasResponse();
-      if (isRefused) expect(textOf(poll)).toMatch(/user a has \d+ bytes of calls in flight/);
-      else polls.push(poll);
-    }
+  const fillShare = async (user: string, sizesBytes: readonly number[]): Promise<void> => {
+    const poller = grpc(user);
+    for (const sizeBytes of sizesBytes)
+      for (let isRefused = false; !isRefused && polls.length < 100;) {
+        const poll = poller.open('ReceiveMessage', {
+          group: { name: 'g' },
+          messageQueue: { topic, id: -1, broker: { endpoints: endpoints(sizeBytes) } },
+          filterExpression: { type: 1, expression: '*' },
+          batchSize: 1,
+          invisibleDuration: { seconds: 30 },
+          longPollingTimeout: { seconds: 50 },
+        });
+        const hasResponse = () => poll.responses.length > 0;
+        const waits = async () => (await waiting()) > polls.length;
+        await waitFor(async () => hasResponse() || (await waits()), 'a poll waits');
+        isRefused = hasResponse();
+        const refusal = new RegExp(`user ${user} has \\d+ bytes of calls in flight`);
+        if (isRefused) expect(textOf(poll)).toMatch(refusal);
+        else polls.push(poll);
+      }
+  };
+  await fillShare('a', [3 * MIB, 256 * 1024, 16 * 1024, 0]);
   expect(await limitedTables()).toContain('a call_bytes');
 
+  // Its own polls leave space for the calls with which its consumers make progress.
   const route = { topic, endpoints: endpoints(200) };
   const remoting = cluster.remoting(node, credentialsOf('a'));
   const queue = { topic: topic.name, queueId: 0, consumerGroup: 'g' };
+  const pull = { ...pullFields('sent'), consumerGroup: 'puller' };
+  const entries = [{ messageId: 'x'.repeat(200), receiptHandle: 'unknown' }];
+  const ack = { group: { name: 'g' }, topic, entries };
+  expect(await caller.outcome('AckMessage', ack)).toMatch(/^40013/);
+  await remoting.ok('UPDATE_CONSUMER_OFFSET', { ...pull, commitOffset: 0 });
+  expect((await remoting.call('PULL_MESSAGE', pull)).code).toBe(responseCode.SYSTEM_BUSY);
+
+  // The polls of another user reduce the share to less than the first one holds.
+  await fillShare('b', [3 * MIB]);
   expect(await caller.outcome('QueryRoute', route)).toMatch(/^42900: share exceeded/);
   expect(await caller.outcome('InspectGroup', { group: 'x'.repeat(120) }, ADMIN)).toContain(
     'share exceeded',

@@ -151,7 +151,8 @@ export function openApis(options: ApisOptions): ApiServices {
     calls: new SharedPool({
       name: 'call_bytes',
       unit: 'bytes of calls in flight',
-      remedy: 'make fewer or smaller calls at once, or give the broker more memory',
+      remedy:
+        'make fewer or smaller calls at once, or give the broker more memory; a long poll also needs free space for acknowledgments',
       limit: () => Math.floor(memory.shareBytes),
       isTransient: true,
     }),
