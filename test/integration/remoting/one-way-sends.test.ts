@@ -1,5 +1,6 @@
 /* A one-way send has no response, so the broker must wait and try again where a client would. */
 
+import { once } from 'node:events';
 import { expect, test } from '@jest/globals';
 import { roleEntries, type ClientCredentials } from '@raftmq/client';
 import { fifoBrokerGroup, propertyName, requestCode } from '@raftmq/protocol';
@@ -100,6 +101,23 @@ test('the quota of one topic does not delay another topic on the same connection
   await cluster.run('quota', 'delete', 'topic', TOPIC);
   await expectStored(cluster, client);
 });
+
+test.each(['leader', 'follower'] as const)(
+  'those that wait at a %s are stored after their client has left',
+  async (role) => {
+    const cluster = await startCluster({ replicas: 3 });
+    await cluster.createTopic(TOPIC);
+    await cluster.run('quota', 'set', 'topic', TOPIC, '--send-messages', '1');
+    const leader = await cluster.converged();
+    const client = cluster.remoting(await cluster[role]());
+    sendOneWay(client);
+    const waiting = (): Promise<number> => cluster.metricSum(/^raftmq_one_way_waiting_sends/);
+    await cluster.eventually('they wait', async () => (await waiting()) > COUNT / 2);
+    await once(client.socket.end(), 'close');
+    await cluster.run('quota', 'delete', 'topic', TOPIC);
+    await expectStored(cluster, cluster.remoting(leader));
+  },
+);
 
 test('a limit that can last for days does not pause the connection', async () => {
   const cluster = await startCluster({ settings: { maxTimers: 1 } });
