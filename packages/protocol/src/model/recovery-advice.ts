@@ -18,10 +18,16 @@ export function adviceOf(plan: RecoveryPlan, brokerGroup: string): RecoveryAdvic
     case 'led':
       return { reason: `${members} is the leader`, remedy: 'check the Raft connections to it' };
     case 'electing':
-      return {
-        reason: 'the members that run can elect a leader',
-        remedy: 'wait for the election. If it takes more than a minute, check their disks and CPU',
-      };
+      return memberIds.length > 0
+        ? {
+            reason: `the election may be waiting for the disk of ${members}, which hangs or is full`,
+            remedy: 'free space and inodes on that disk, or repair it',
+          }
+        : {
+            reason: 'the members that run can elect a leader',
+            remedy:
+              'wait for the election. If it takes more than a minute, check their disks and CPU',
+          };
     case 'disconnected':
       return {
         reason: `${members} may run, but the Raft connections are incomplete`,

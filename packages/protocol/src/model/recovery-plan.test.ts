@@ -215,3 +215,12 @@ test('a report is validated when it is decoded', () => {
     'voters is 1, not a list',
   );
 });
+
+test.each<Fields>([{ isDiskHanging: true }, { isDiskFull: true }])(
+  'the advice is not to wait for an election if a member reports %j',
+  (disk) => {
+    const plan = planOf(THREE, { 0: {}, 1: disk });
+    expect(plan).toMatchObject({ verdict: 'electing', memberIds: [1] });
+    expect(adviceOf(plan, 'broker-a').remedy).toMatch(/^free space and inodes/);
+  },
+);

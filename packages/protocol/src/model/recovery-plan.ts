@@ -56,7 +56,8 @@ export interface RecoveryPlan {
   readonly verdict: RecoveryVerdict;
   /**
    * The members that the verdict is about: the leader; or those to connect, start or repair; or, with
-   * `no-data`, those whose state is ahead of their log.
+   * `no-data`, those whose state is ahead of their log; or, with `electing`, those whose disk hangs or
+   * is full.
    */
   readonly memberIds: readonly number[];
   /** Present with `recover`, and with `wait` if a replica that runs has data; otherwise null. */
@@ -79,7 +80,8 @@ export function planRecovery(
   const reports = all.filter(({ nodeId }) => isCurrent(nodeId));
   const led = reports.find(({ leaderId }) => leaderId >= 0 && isCurrent(leaderId));
   if (led !== undefined) return plan('led', [led.leaderId]);
-  if (reports.some((one) => canBeElected(one, reports))) return plan('electing');
+  if (reports.some((one) => canBeElected(one, reports)))
+    return plan('electing', idsOf(reports.filter((one) => one.isDiskHanging || one.isDiskFull)));
 
   const memberIds = group === undefined ? [] : membersOf(group);
   const running = reports.filter(({ nodeId }) => memberIds.includes(nodeId));

@@ -823,6 +823,10 @@ const plan = defineTexts('recoveryPlans', {
     'Wait for the election. If it takes more than a minute, check the disks and CPU of the replicas.',
     '请等待选举完成。如果超过一分钟，请检查各副本的磁盘和 CPU。',
   ],
+  electingDisk: [
+    'The election may be waiting for the disk of member {{members}}. Free space and inodes on it, or repair it.',
+    '选举可能正在等待成员 {{members}} 的磁盘。请释放该磁盘的空间和 inode，或修复该磁盘。',
+  ],
   disconnected: [
     'Start member {{members}} if it is down, and check that all members reach each other at their Raft ports and run the same version. If a machine is lost, wait until the NameServers drop it (2 minutes by default).',
     '如果成员 {{members}} 已停止，请启动它，并检查所有成员的 Raft 端口是否互通、版本是否一致。如果机器已丢失，请等待 NameServer 将其移除（默认 2 分钟）。',
@@ -881,6 +885,8 @@ export function describeFinding(finding: Finding): { problem: string; remedy: st
   const heldBy = parameters['topic'] && parameters['groups'] ? detail('heldBy', parameters) : '';
   const { verdict = '', loss = '' } = parameters;
   if (!plan.has(verdict)) return { problem: text + heldBy, remedy: remedy(code, values) };
+  if (verdict === 'electing' && parameters['members'])
+    return { problem: text, remedy: plan('electingDisk', values) };
   const fallback = verdict === 'wait' && loss !== '' ? plan('otherwise', values) : '';
   const lost = loss === 'possible' ? plan('possible', values) : '';
   return { problem: text, remedy: plan(verdict, values) + fallback + lost };
