@@ -10,12 +10,11 @@ const INTERRUPTED = new Error('the evaluation of a message continues in another 
 /** For the records whose evaluation was interrupted: the result of each expression since then. */
 const results = new WeakMap<Buffer, Map<string, boolean>>();
 
-/** An SQL expression of a client. */
+/** An SQL expression of a client, or one of its `CONTAINS` conditions. Each scans the properties once. */
 export interface Expression {
+  /** Equal texts have equal results. */
   readonly text: string;
-  /** How often it may scan the properties. */
-  readonly scans: number;
-  readonly test: (record: Buffer) => boolean;
+  readonly test: (record: Buffer, evaluation: Evaluation) => boolean;
 }
 
 /**
@@ -57,14 +56,14 @@ export class Evaluation {
     this.#costNs += scanNs(record) + extraNs;
   }
 
-  run({ text, scans, test }: Expression, record: Buffer): boolean {
+  run({ text, test }: Expression, record: Buffer): boolean {
     const known = this.#results?.get(text);
     if (known !== undefined) return known;
     if (this.#expressionsNs >= FILTER_SLICE_NS) throw INTERRUPTED;
-    const costNs = text.length * NS_PER_EXPRESSION_CHARACTER + scans * scanNs(record);
+    const costNs = text.length * NS_PER_EXPRESSION_CHARACTER + scanNs(record);
     this.#expressionsNs += costNs;
     this.#costNs += costNs;
-    const passes = test(record);
+    const passes = test(record, this);
     this.#results?.set(text, passes);
     return passes;
   }

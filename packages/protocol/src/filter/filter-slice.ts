@@ -4,7 +4,7 @@
  * Invariants:
  * - The cost is counted where an expression runs, so no caller estimates it.
  * - A slice that is used up tests no further message, and a costly message is interrupted between two
- *   expressions. One expression is never interrupted; `sqlFilterLimits` bounds it.
+ *   expressions, or before a `CONTAINS` condition. `sqlFilterLimits` bounds the rest of an expression.
  */
 
 import {

@@ -1,5 +1,6 @@
 import { propertyNameHash } from '../stored/properties.js';
 import { storedProperties } from '../stored/stored-fields.js';
+import { type Evaluation, type Expression } from './evaluation.js';
 import { parseNumber } from './numbers.js';
 
 const NO_RECORD = Buffer.alloc(0);
@@ -20,6 +21,7 @@ export class PropertySlots {
   /** Decoded once for each message, because hundreds of conditions may name one long value. */
   readonly #texts: (string | null)[];
   #record: Buffer = NO_RECORD;
+  #evaluation: Evaluation | null = null;
 
   /** @param names ASCII, each once */
   constructor(names: readonly string[]) {
@@ -33,7 +35,8 @@ export class PropertySlots {
   }
 
   /** Selects the message at the start of `record`, which must not change until {@link release}. */
-  bind(record: Buffer): void {
+  bind(record: Buffer, evaluation: Evaluation): void {
+    this.#evaluation = evaluation;
     this.#record = record;
     this.#starts.fill(-1);
     this.#numberStates.fill(NOT_PARSED);
@@ -67,6 +70,7 @@ export class PropertySlots {
   /** Lets go of the message, which may be a view of a large log entry. */
   release(): void {
     this.#record = NO_RECORD;
+    this.#evaluation = null;
     for (let slot = 0; slot < this.#texts.length; slot++) this.#texts[slot] = null;
   }
 
@@ -111,8 +115,17 @@ export class PropertySlots {
     return at >= this.#starts[slot]! && this.#sameAt(at, bytes);
   }
 
-  contains(slot: number, bytes: Buffer): boolean {
-    return this.#record.subarray(this.#starts[slot], this.#ends[slot]).includes(bytes);
+  /** Returns a test for whether the value contains a text. For a message, it can be interrupted first. */
+  searchFor(slot: number, text: string): () => boolean {
+    const bytes = Buffer.from(text);
+    const test = (): boolean =>
+      this.#record.subarray(this.#starts[slot], this.#ends[slot]).includes(bytes);
+    // No expression starts with this character, and no name contains it.
+    const search: Expression = {
+      text: `\0${this.#names[slot]!.toString('latin1')}\0${text}`,
+      test,
+    };
+    return () => (this.#evaluation === null ? test() : this.#evaluation.run(search, this.#record));
   }
 
   #sameAt(at: number, bytes: Buffer): boolean {

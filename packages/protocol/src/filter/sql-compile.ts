@@ -187,8 +187,10 @@ function search({ of, place, text, negated }: SqlSearch, slots: PropertySlots): 
   const found = negated ? FALSE : TRUE;
   const other = negated ? TRUE : FALSE;
   switch (place) {
-    case 'CONTAINS':
-      return () => (slots.missing(slot) ? UNKNOWN : slots.contains(slot, bytes) ? found : other);
+    case 'CONTAINS': {
+      const contains = slots.searchFor(slot, text);
+      return () => (slots.missing(slot) ? UNKNOWN : contains() ? found : other);
+    }
     case 'STARTSWITH':
       return () => (slots.missing(slot) ? UNKNOWN : slots.startsWith(slot, bytes) ? found : other);
     case 'ENDSWITH':

@@ -480,3 +480,17 @@ test('random text either compiles or is refused as an invalid filter', () => {
   }
   expect(taken).toBeGreaterThan(100);
 });
+
+test('an expression with many searches of a long value takes several slices, with the same result', () => {
+  const terms = Array.from({ length: 300 }, (_, i) => `p CONTAINS 'b${i}.'`);
+  const filter = compileSqlFilter(terms.join(' OR '));
+  for (const [end, expected] of [
+    ['b299.', true],
+    ['b300.', false],
+  ] as const) {
+    const record = stored({ p: 'a'.repeat(16_000) + end });
+    const results = Array.from({ length: 10 }, () => matches(filter, record));
+    expect(results.slice(0, 4)).toEqual(Array(4).fill(undefined));
+    expect(results.at(-1)).toBe(expected);
+  }
+});

@@ -46,11 +46,13 @@ function compile(text: string): Expression {
   const { condition, names } = parseSqlExpression(text);
   const slots = new PropertySlots(names);
   const holds = compileCondition(condition, slots);
-  const test = (record: Buffer): boolean => {
-    slots.bind(record);
-    const passes = holds() === truth.TRUE;
-    slots.release();
-    return passes;
+  const test: Expression['test'] = (record, evaluation) => {
+    slots.bind(record, evaluation);
+    try {
+      return holds() === truth.TRUE;
+    } finally {
+      slots.release();
+    }
   };
-  return { text, scans: 1 + (text.match(/contains/gi)?.length ?? 0), test };
+  return { text, test };
 }
