@@ -33,7 +33,9 @@ async function limitedTables(): Promise<string[]> {
 beforeAll(async () => {
   const acl = [{ resource: '*', actions: ['All' as const] }];
   const users = ['a', 'b'].map((name) => ({ name, acl }));
-  cluster = await startCluster({ secure: true, users, settings: { memoryLimitBytes: 512 * MIB } });
+  // In the test's own process, the memory of earlier tests would count against the limit.
+  const settings = { memoryLimitBytes: 512 * MIB };
+  cluster = await startCluster({ secure: true, processes: true, users, settings });
   node = await cluster.leader();
   await cluster.createTopic(topic.name);
   await cluster.createTopic('sent');
