@@ -44,7 +44,8 @@ test('a new connection counts as work for clients, so that the round goes on for
 });
 
 test('authenticated connections, and those with a request at work, outlast a flood and the timeout', () => {
-  const [peer, scrape] = [open(), open()];
+  const peer = open();
+  const scrape = open();
   limits.authenticated(peer);
   workForever(scrape);
   const sockets = flood(100);
@@ -60,7 +61,9 @@ test('a new connection outlasts the next one, even if all others have a request 
 });
 
 test('the timeout starts again after progress, and after work that outlasted it', async () => {
-  const [silent, active, served] = [open(), open(), open()];
+  const silent = open();
+  const active = open();
+  const served = open();
   const work = limits.work(served, () => new Promise((resolve) => setTimeout(resolve, 1_200)));
   jest.advanceTimersByTime(900);
   limits.progressed(active);

@@ -48,7 +48,10 @@ export class RaftPort {
       accept(connection, origin);
       return connection;
     };
-    if (tls === undefined) return void open(socket);
+    if (tls === undefined) {
+      open(socket);
+      return;
+    }
     const cancelTimer = clock.setTimer(timeoutMs, () => socket.destroy());
     const opened = (): void => {
       cancelTimer();
