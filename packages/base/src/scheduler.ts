@@ -18,8 +18,11 @@
 
 import { RingQueue } from './ring-queue.js';
 
-/** In the order in which their queues are served. `clients` are those that connect or disconnect. */
-export const WORK_CLASSES = ['sends', 'deliveries', 'clients', 'background'] as const;
+/**
+ * In the order in which their queues are served. `clients` are those that connect or disconnect.
+ * `monitoring` is the metrics port, which must not wait behind the requests of tenants.
+ */
+export const WORK_CLASSES = ['sends', 'deliveries', 'clients', 'background', 'monitoring'] as const;
 export type WorkClass = (typeof WORK_CLASSES)[number];
 
 /** The minimum slice of the classes other than sends. It is short, because a send waits for several. */
@@ -106,6 +109,7 @@ export class Scheduler {
     deliveries: new Account(),
     clients: new Account(),
     background: new Account(),
+    monitoring: new Account(),
   };
   readonly #inOrder = WORK_CLASSES.map((workClass) => this.#accounts[workClass]);
   /** The class for which time counts, and since when it has not been added to its account. */

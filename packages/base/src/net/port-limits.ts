@@ -7,7 +7,7 @@
  * has the most, so a health check or a peer gets through, also from the address of a flood.
  */
 import { createServer, type Server, type Socket } from 'node:net';
-import { systemScheduler } from '../scheduler.js';
+import { systemScheduler, type WorkClass } from '../scheduler.js';
 
 type CloseReason = 'connections' | 'timeout' | 'requests' | 'too_large' | 'unread';
 
@@ -19,6 +19,8 @@ export interface PortLimitsOptions {
   readonly connectionsMax: number;
   /** The longest wait for a client: from the accept, and again from each `progressed`. */
   readonly timeoutMs: number;
+  /** The class of the time in which connections are accepted. Default: `clients`. */
+  readonly workClass?: WorkClass;
 }
 
 interface Entry {
@@ -60,7 +62,7 @@ export class PortLimits {
   /** Counts a new connection. Returns false, after closing it, if its peer has already reset it. */
   admit(socket: Socket): boolean {
     // Node.js accepts one connection per turn. Without a class, each would wait for a whole round.
-    systemScheduler.enter('clients');
+    systemScheduler.enter(this.#options.workClass ?? 'clients');
     // Never removed: a reset while the socket changes owners must not become an uncaught error.
     socket.on('error', () => undefined);
     const { remoteAddress: address } = socket;

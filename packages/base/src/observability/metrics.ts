@@ -34,7 +34,7 @@ export class MetricsRegistry {
   /** The Prometheus text format, in UTF-8. */
   async metrics(): Promise<Buffer> {
     const chunks: Buffer[] = [Buffer.from(await this.#ofNode.metrics())];
-    const slicer = new Slicer(systemClock);
+    const slicer = new Slicer(systemClock, 'monitoring');
     for (const metric of this.#probed.values()) {
       if (slicer.isDue) await slicer.pause();
       chunks.push(...(await chunksOf(metric, slicer)));

@@ -45,7 +45,7 @@ export interface ObservabilityOptions {
 /** The most ports to try with `orNext`. */
 const PORTS_TRIED_MAX = 100;
 /** The timeout is above Prometheus's default of 10 s for a scrape. */
-const LIMITS = { connectionsMax: 256, timeoutMs: 30_000 };
+const LIMITS = { connectionsMax: 256, timeoutMs: 30_000, workClass: 'monitoring' } as const;
 const REQUEST_BYTES_MAX = 32 * 1024;
 const REQUEST_TIMEOUT_MS = 10_000;
 /** The first letter of an HTTP method, except `PRI`, which starts HTTP/2. */

@@ -57,11 +57,13 @@ export function outcomeMetrics(
     return samples;
   }
   const countsOf = (outcome: 'delivered' | 'succeeded' | 'failed'): Promise<Sample[]> =>
-    new Slicer(clock).run(byGroup((group) => messaging.outcomes.of(group)?.[outcome].messages));
+    new Slicer(clock, 'monitoring').run(
+      byGroup((group) => messaging.outcomes.of(group)?.[outcome].messages),
+    );
   const retrying = async (): Promise<Sample[]> => {
     if (!messaging.role.writable) return [];
     const delayed = await messaging.timers.pendingByTopic();
-    return new Slicer(clock).run(
+    return new Slicer(clock, 'monitoring').run(
       byGroup(({ config, deliveries }) => {
         let count = delayed.countOf(retryTopic(config.name));
         for (const [, rows] of deliveries.topics())

@@ -12,7 +12,7 @@ interface Requests {
 }
 
 /** All other requests, such as those of operators and tools, are background work. */
-const REQUESTS: Readonly<Record<Exclude<WorkClass, 'background'>, Requests>> = {
+const REQUESTS: Readonly<Record<Exclude<WorkClass, 'background' | 'monitoring'>, Requests>> = {
   sends: {
     grpc: ['SendMessage', 'EndTransaction', 'RecallMessage'],
     remoting: [

@@ -31,6 +31,7 @@ const waitingReads: Record<WorkClass, number> = {
   deliveries: 0,
   clients: 0,
   background: 0,
+  monitoring: 0,
 };
 
 /** Passes the bytes of one socket to its receiver, and decides when the socket is read again. */
