@@ -315,6 +315,19 @@ fromEach(
   },
 );
 
+fromEach('$name: each build lists the audit events of the other', async ({ commit }) => {
+  const group = await cluster.createGroup('broker-a', { replicas: 1 });
+  const old = launchers.get(commit)!;
+  const topics: string[] = [];
+  for (const launcher of [old, next, old]) {
+    await restartAll(group, launcher);
+    const listed = await raftmq('audit', '--endpoints', cluster.endpoints);
+    for (const topic of topics) expect(listed).toContain(topic);
+    topics.push(`audited-${topics.length}`);
+    await cluster.createTopic(topics.at(-1)!);
+  }
+});
+
 fromEach('$name: the stop check counts the members of the old build', async ({ commit }) => {
   const group = await cluster.createGroup('broker-a', { replicas: 3 });
   await restartAll(group, launchers.get(commit)!);
