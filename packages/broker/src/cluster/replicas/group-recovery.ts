@@ -52,6 +52,8 @@ export interface GroupSurvey {
 }
 
 const INTERVAL_MS = 1_000;
+/** The members of a healthy group can start this long after each other. */
+const START_SPREAD_MS = 30_000;
 
 /** One replica's part in the diagnosis and the recovery of its broker group. */
 export class GroupRecovery {
@@ -60,13 +62,17 @@ export class GroupRecovery {
   readonly #options: GroupRecoveryOptions;
   #plan: RecoveryPlan | null = null;
   #hadLeader = true;
-  #loggedRemedy = '';
+  /** The level and the remedy of the last line. */
+  #logged = '';
+  /** Until then, an absent member is no reason for a warning. The first leader ends that time. */
+  #startEndsAtMs: number;
   #survey: Promise<GroupSurvey> | null = null;
   #isApplying = false;
 
   constructor(options: GroupRecoveryOptions) {
     const { clock } = options;
     this.#options = options;
+    this.#startEndsAtMs = clock.monotonicMs() + START_SPREAD_MS;
     this.task = new PeriodicTask({ clock, intervalMs: INTERVAL_MS, run: () => this.#check() });
   }
 
@@ -180,24 +186,27 @@ export class GroupRecovery {
   }
 
   async #check(): Promise<void> {
-    const { brokerGroup, driver, logger } = this.#options;
+    const { brokerGroup, driver, clock, logger } = this.#options;
     const { hasLeader, members } = driver.status();
+    if (hasLeader) this.#startEndsAtMs = -Infinity;
     // An ordinary election ends before the second check.
     const isLasting = !hasLeader && !this.#hadLeader && members.length > 0;
     this.#hadLeader = hasLeader;
     if (!isLasting) {
       this.#plan = null;
-      this.#loggedRemedy = '';
+      this.#logged = '';
       return;
     }
     const { reports, listing } = await this.survey();
     this.#plan = planRecovery(reports, listing?.nodeIds);
     const { verdict } = this.#plan;
     const advice = adviceOf(this.#plan, brokerGroup);
-    if (verdict === 'electing' || advice.remedy === this.#loggedRemedy || !this.task.isStarted)
-      return;
-    this.#loggedRemedy = advice.remedy;
-    if (this.plan !== null) logger.warn({ verdict, ...advice }, 'replica has no leader');
+    const lacksMember = verdict === 'wait' || verdict === 'disconnected';
+    const level = lacksMember && clock.monotonicMs() < this.#startEndsAtMs ? 'info' : 'warn';
+    const line = `${level} ${advice.remedy}`;
+    if (verdict === 'electing' || line === this.#logged || !this.task.isStarted) return;
+    this.#logged = line;
+    if (this.plan !== null) logger[level]({ verdict, ...advice }, 'replica has no leader');
   }
 
   async #collect(): Promise<GroupSurvey> {
