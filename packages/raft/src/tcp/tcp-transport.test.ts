@@ -473,6 +473,17 @@ describe('replica identity (R22):', () => {
     expect(await hello(node, {})).toMatchObject({ known: false });
   });
 
+  test('a hello that an admission has overtaken is repeated', async () => {
+    let beforeResponse = (): unknown => null;
+    const { a, addresses } = await startPair({ hasLog: () => (beforeResponse(), true) });
+    await a.transport.stop();
+    const peerRegistry = await openPeerRegistry(0, addresses[0]!);
+    beforeResponse = () => peerRegistry.participates || peerRegistry.admitted(12);
+    const replaced = await startNode(0, addresses[0]!, { peerRegistry });
+    await waitFor(() => replaced.transport.isConnected(1), 'it is connected');
+    expect(peerRegistry.participates).toBe(true);
+  });
+
   test('two new replicas take part when they know each other', async () => {
     const { a, b } = await startPair();
     await waitFor(
