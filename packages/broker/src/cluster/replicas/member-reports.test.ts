@@ -36,7 +36,7 @@ test('the announced loss begins one lease before the last entry, which a deposed
 });
 
 /** Asks peer 1 once per item, which says how long the response takes; null = there is none. */
-async function isReachedAfter(tookMs: (number | null)[], version = REPORTS_VERSION) {
+async function isReachedAfter(tookMs: (number | null)[], version: number | null = REPORTS_VERSION) {
   let nowMs = 0;
   const reports = new MemberReports({
     own: () => EMPTY_REPORT,
@@ -66,4 +66,8 @@ test('a connected peer is not reached after two responses that are missing, or t
 
 test('a peer whose build gives no reports is reached as long as it is connected', async () => {
   expect(await isReachedAfter([null, null], REPORTS_VERSION - 1)).toBe(true);
+});
+
+test('a peer that responds, but gets no Raft messages, is not reached', async () => {
+  expect(await isReachedAfter([1], null)).toBe(false);
 });

@@ -58,7 +58,10 @@ export class MemberReports {
   own(): MemberReport {
     const { own, transport } = this.#options;
     const { connectedIds } = transport;
-    const reachedIds = connectedIds.filter((id) => (this.#misses.get(id) ?? 0) < MISSES_MAX);
+    // A witness with the data of another history responds, but gets no Raft messages.
+    const reachedIds = connectedIds.filter(
+      (id) => transport.versionOf(id) !== null && (this.#misses.get(id) ?? 0) < MISSES_MAX,
+    );
     return { ...own(), connectedIds, reachedIds };
   }
 
