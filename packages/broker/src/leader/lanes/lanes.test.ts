@@ -545,7 +545,8 @@ describe('costly conditions', () => {
 
   test.each(['receive', 'pull'])('of an earlier rule take a %s several turns', async (kind) => {
     await open(RULE);
-    await sendLarge(...Array.from({ length: 20 }, (_, i) => `c${i}`), 'p1');
+    // Only the searches that run are counted, so these match late.
+    await sendLarge(...Array.from({ length: 20 }, (_, i) => `c${80 + i}`), 'p1');
     await define(CANARY);
     const counts = watchTurns();
     expect(await read(kind, 'g')).toEqual(['p1']);
