@@ -703,11 +703,14 @@ fromEach(
     const [moved] = (await relocate(cluster, [group[1]!])) as [ClusterNode];
     await moved.start({ join: true });
     await cluster.converged();
-    for (const node of cluster.brokers()) {
-      const { replicas } = await statusAt(cluster, node);
-      const shown = replicas.map((one) => `${one.nodeId}@${one.raftAddress}@${one.grpcAddress}`);
-      expect(shown).toEqual([group[0]!.peer, moved.peer, group[2]!.peer, named]);
-    }
+    // The old build learns the address from an entry that the leader appends once it is connected.
+    for (const node of cluster.brokers())
+      await cluster.eventually(`${node.name} has the new address`, async () => {
+        const { replicas } = await statusAt(cluster, node);
+        const shown = replicas.map((one) => `${one.nodeId}@${one.raftAddress}@${one.grpcAddress}`);
+        expect(shown).toEqual([group[0]!.peer, moved.peer, group[2]!.peer, named]);
+        return true;
+      });
   },
 );
 
