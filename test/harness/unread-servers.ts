@@ -53,8 +53,11 @@ const SERVERS: Record<string, (ports: number[], directory: string) => string[]> 
 
 export const SERVER_KINDS: readonly string[] = Object.keys(SERVERS);
 
-/** @param name one of {@link SERVER_KINDS} */
-export async function startUnread(name: string): Promise<{ child: ChildProcess; metrics: number }> {
+/**
+ * @param name one of {@link SERVER_KINDS}
+ * @returns the process and its metrics port; `port` is where `mqnamesrv` listens
+ */
+export async function startUnread(name: string): Promise<{ child: ChildProcess; metrics: number; port: number }> {
   const directory = temporaryDirectory();
   const { metrics, grpc, raft } = autoClose(await reservePorts());
   const fill = join(directory, 'fill.js');
@@ -64,5 +67,5 @@ export async function startUnread(name: string): Promise<{ child: ChildProcess; 
     env: { ...process.env, HOME: directory, RAFTMQ_HOST: '127.0.0.1' },
   });
   onCleanup(() => void child.kill('SIGKILL'));
-  return { child, metrics };
+  return { child, metrics, port: grpc };
 }

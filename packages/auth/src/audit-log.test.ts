@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { flushOutputs, MqError, silentLogger, type Clock } from '@raftmq/base';
+import { MqError, silentLogger, type Clock } from '@raftmq/base';
 import { AuditLog } from './audit-log.js';
 import { INTERNAL_CALLER } from './caller.js';
 
@@ -78,7 +78,7 @@ test.each([
 
 test('refusals from many hosts use bounded memory, and displace no change', () => {
   const log = open();
-  log.changed(admin, { resource: 'Topic:kept' }, SUCCESS);
+  void log.changed(admin, { resource: 'Topic:kept' }, SUCCESS);
   for (let i = 0; i < 12_000; i++) refuse(log, 'x'.repeat(1_000), `10.0.${i >> 8}.${i & 255}`);
   const events = log.events();
   expect([events.length, events.at(-1)!.resource]).toEqual([5_001, 'Topic:kept']);
@@ -89,8 +89,8 @@ test('refusals from many hosts use bounded memory, and displace no change', () =
 test('the repeated requests of a tool are counted, but each new result is written at once', () => {
   const log = open();
   const change = { resource: 'Topic:t', repeats: 'stream' } as const;
-  for (let i = 0; i < 50; i++) log.changed(admin, change, SUCCESS);
-  log.changed(admin, change, { result: 'failure', error: 'disk full' });
+  for (let i = 0; i < 50; i++) void log.changed(admin, change, SUCCESS);
+  void log.changed(admin, change, { result: 'failure', error: 'disk full' });
   expect(log.events().map(({ result }) => result)).toEqual(['failure', 'success']);
   log.close();
   expect(total(log)).toBe(51);
@@ -103,9 +103,9 @@ test('the last changes survive restarts, a rotation and a line that was cut off'
     return log;
   };
   const first = restart();
-  for (let i = 0; i < 5_002; i++) first.changed(admin, { resource: `${i}` }, SUCCESS);
+  for (let i = 0; i < 5_002; i++) void first.changed(admin, { resource: `${i}` }, SUCCESS);
   appendFileSync(join(directory, 'changes.jsonl'), '{"format":1,"ti');
-  restart().changed(admin, { resource: 'last' }, SUCCESS);
+  void restart().changed(admin, { resource: 'last' }, SUCCESS);
   const resources = restart()
     .events()
     .map(({ resource }) => resource);
@@ -118,8 +118,7 @@ test('the file can be rotated, and a failed write is counted without failing the
   const file = join(directory, 'audit.log');
   const log = open(file);
   renameSync(file, `${file}.1`);
-  log.changed(admin, { resource: 'Topic:t', details: { queues: 4, type: '' } }, SUCCESS);
-  await flushOutputs();
+  await log.changed(admin, { resource: 'Topic:t', details: { queues: 4, type: '' } }, SUCCESS);
   expect(JSON.parse(readFileSync(file, 'utf8'))).toMatchObject({
     time: '1970-01-01T00:00:01.000Z',
     nodeId: 2,
@@ -128,8 +127,7 @@ test('the file can be rotated, and a failed write is counted without failing the
   });
   rmSync(file);
   mkdirSync(file);
-  log.changed(admin, { resource: 'Topic:t' }, SUCCESS);
-  await flushOutputs();
+  await log.changed(admin, { resource: 'Topic:t' }, SUCCESS);
   const failures = log.metrics().find(({ name }) => name.includes('write_failures'))!;
   expect([failures.read(), log.events().length]).toEqual([1, 2]);
 });
@@ -156,10 +154,10 @@ test('a busy user displaces only its own changes, also across restarts', () => {
   };
   const flood = (log: AuditLog, count: number): void => {
     for (let i = 0; i < count; i++)
-      log.changed({ ...admin, userName: 'busy' }, { resource: `Group:${i}` }, SUCCESS);
+      void log.changed({ ...admin, userName: 'busy' }, { resource: `Group:${i}` }, SUCCESS);
   };
   const first = restart();
-  first.changed(admin, { resource: 'Topic:orders' }, SUCCESS);
+  void first.changed(admin, { resource: 'Topic:orders' }, SUCCESS);
   flood(first, 7_000);
   const second = restart();
   expect(second.events()).toEqual(first.events());

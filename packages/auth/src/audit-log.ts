@@ -15,6 +15,7 @@ import {
   MqError,
   subject,
   text,
+  untilAuditWritten,
   type Clock,
   type LineOutput,
   type Logger,
@@ -81,6 +82,8 @@ const CLUSTER_SECRET_USER = '(cluster secret)';
 /** Of each kind. */
 const RECENT_EVENTS_MAX = 5_000;
 const LOG_INTERVAL_MS = 10_000;
+/** How long a response waits for its event. RocketMQ's clients time out after 3 s. */
+const WRITE_WAIT_MS = 1_000;
 const STREAM_INTERVAL_MS = 600_000;
 const REFUSALS_PER_SOURCE_MAX = 10;
 const REPEATED_CHANGES_PER_SOURCE_MAX = 1_000;
@@ -110,10 +113,12 @@ export class AuditLog {
   >;
   readonly #written = { change: 0, refusal: 0 };
   readonly #failureLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
+  readonly #lateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   readonly #file: LineOutput | null;
   #journal: ChangeJournal | null = null;
   #sequence = 0;
   #writeFailures = 0;
+  #lateEvents = 0;
 
   /** @throws MqError CONFIG_INVALID if the file cannot be written */
   constructor(options: AuditLogOptions) {
@@ -159,7 +164,27 @@ export class AuditLog {
     }
   }
 
-  changed(caller: Caller, { resource, details = {}, repeats }: Change, outcome: Outcome): void {
+  /**
+   * Records a change. Send its response when this resolves: the event is then in the log output and
+   * the file, or is counted as late or dropped. Never rejects.
+   */
+  async changed(caller: Caller, change: Change, outcome: Outcome): Promise<void> {
+    const before = this.#written.change;
+    this.#record(caller, change, outcome);
+    // A repetition is only counted.
+    if (this.#written.change === before) return;
+    const outputs = await untilAuditWritten(WRITE_WAIT_MS);
+    if (outputs.length === 0) return;
+    this.#lateEvents++;
+    const suppressed = this.#lateLimiter.pass(this.#options.clock.monotonicMs());
+    if (suppressed === null) return;
+    this.#options.logger.error(
+      { outputs, timeoutMs: WRITE_WAIT_MS, suppressed },
+      'responded before the audit event was written; check the log collector and the disk of the log',
+    );
+  }
+
+  #record(caller: Caller, { resource, details = {}, repeats }: Change, outcome: Outcome): void {
     const given = Object.entries(details).filter(([, value]) => (value ?? '') !== '');
     const event: EventContent = {
       kind: 'change',
@@ -254,6 +279,12 @@ export class AuditLog {
         help: 'Audit events that could not be written to auditLogFile or to the data directory.',
         kind: 'counter',
         read: () => this.#writeFailures,
+      },
+      {
+        name: 'raftmq_audit_late_events_total',
+        help: 'Changes whose response was sent before their audit event was written, because the log output or auditLogFile had stalled for a second.',
+        kind: 'counter',
+        read: () => this.#lateEvents,
       },
       {
         name: 'raftmq_audit_refusals_dropped_total',

@@ -20,3 +20,15 @@ test.each([
     expect(changed.mock.calls[0]![2]).toEqual({ result, error });
   },
 );
+
+test('the response to a change waits for its event', async () => {
+  const order: string[] = [];
+  const changed = async (): Promise<void> => {
+    await new Promise(setImmediate);
+    order.push('written');
+  };
+  const handle = auditedHandler({ changed } as unknown as AuditLog, async () => ({ code: 0 }));
+  const request = { code: requestCode.DELETE_TOPIC_IN_BROKER } as Frame;
+  await handle(request, null, {} as Caller, new Cancellation());
+  expect(order).toEqual(['written']);
+});

@@ -2,6 +2,7 @@
  * Records administrative requests with their results. The replica that the client called writes the
  * event, also when it forwards the request, because only that replica sees every outcome. A call that
  * has only the cluster secret is recorded by every replica that it reaches, even if it only reads.
+ * The response waits for the event, so that a killed process does not lose that of a confirmed change.
  */
 
 import { errorText, errorTable, isMqError, type CancelSignal } from '@raftmq/base';
@@ -54,7 +55,7 @@ function outcomeOfError(error: unknown): Outcome {
   return outcomeOfStatus({ code: isMqError(error) ? error.status : 0, message: errorText(error) });
 }
 
-function record(log: AuditLog, caller: Caller, outcome: Outcome, read: () => Change | null): void {
+async function record(log: AuditLog, caller: Caller, outcome: Outcome, read: () => Change | null): Promise<void> {
   let change: Change | null;
   try {
     change = read();
@@ -62,7 +63,7 @@ function record(log: AuditLog, caller: Caller, outcome: Outcome, read: () => Cha
     // The outcome says what is wrong with a malformed request.
     change = { resource: '' };
   }
-  if (change !== null) log.changed(caller, change, outcome);
+  if (change !== null) await log.changed(caller, change, outcome);
 }
 
 /** A call that changes nothing. Tools poll, so its repetitions are counted. */
@@ -97,7 +98,7 @@ export function auditedMethod(log: AuditLog, raw: RawMethod, audit: GrpcAudit): 
     } finally {
       const succeeded = outcome === SUCCESS ? response : null;
       const caller = callerOf(context) as CheckedRequest;
-      record(log, caller, outcome, () => {
+      await record(log, caller, outcome, () => {
         const change = audit.change(request, succeeded, caller.isBroker);
         return change ?? (caller.isBroker ? readOf(caller) : null);
       });
@@ -188,7 +189,7 @@ export function auditedHandler<Connection>(
       throw error;
     } finally {
       const change = changeByCode.get(request.code)!;
-      record(log, caller, outcome, () => change(original, outcome === SUCCESS));
+      await record(log, caller, outcome, () => change(original, outcome === SUCCESS));
     }
   };
   return (request, connection, caller, signal) =>

@@ -86,3 +86,30 @@ test('lines wait for a full disk', async () => {
   await jest.advanceTimersByTimeAsync(1_000);
   expect(taken).toBe('kept\n');
 });
+
+test('a wait for audit lines ends with their write, and only the first one pays for a stalled reader', async () => {
+  const output = new LineOutput('pipe', { write });
+  const results: (string | null)[] = [];
+  const audit = async (afterMs: number): Promise<void> => {
+    output.write('event\n', 'audit');
+    void output.untilAuditWritten(1_000).then((late) => results.push(late));
+    await jest.advanceTimersByTimeAsync(afterMs);
+  };
+  await audit(999);
+  expect(results).toEqual([]);
+  await jest.advanceTimersByTimeAsync(1);
+  await audit(0);
+  expect(results.splice(0)).toEqual(['pipe', 'pipe']);
+
+  freeBytes = 'event\n'.length * 2;
+  await jest.advanceTimersByTimeAsync(1_000);
+  await audit(100);
+  expect(results).toEqual([]);
+  // Later lines do not prolong the wait.
+  output.write('other\n');
+  freeBytes = 'event\n'.length;
+  await jest.advanceTimersByTimeAsync(500);
+  expect([results, taken]).toEqual([[null], 'event\n'.repeat(3)]);
+  freeBytes = Infinity;
+  await jest.advanceTimersByTimeAsync(1_000);
+});

@@ -2,7 +2,7 @@
  * Everything that a server prints or appends to a log file goes through a `LineOutput` (ADR 0118).
  *
  * Invariants:
- * - A write never waits for the reader. Only the exit does, and for a limited time.
+ * - A write never waits for the reader. Only the exit and `untilAuditWritten` do, for a limited time.
  * - Lines keep their order. A line is written completely or counted as dropped.
  * - An output occupies at most one thread of the pool, and has no timer while it is empty.
  */
@@ -39,6 +39,8 @@ interface Line {
   bytes: Buffer;
   readonly kind: LineKind;
   isBegun: boolean;
+  /** Called when the line is written or dropped. */
+  onEnd?: Listeners;
 }
 
 /** The lines that this thread has dropped, by output. It is global, because the console runs two bundles. */
@@ -67,6 +69,10 @@ export class LineOutput {
   #isBroken = false;
   #inPool: { queuedBytes: number; isHanging: boolean } | null = null;
   #isExiting = false;
+  /** The newest audit line that is waiting. */
+  #lastAudit: Line | null = null;
+  /** Whether the output has taken nothing since a wait for it timed out. */
+  #isStalled = false;
 
   /** @param name the value of the label `output` */
   constructor(name: string, target: LineTarget) {
@@ -90,10 +96,29 @@ export class LineOutput {
   write(text: string, kind: LineKind = 'log'): void {
     if (this.#waitingBytes >= WAITING_BYTES_MAX[kind]) return this.#countDropped(kind);
     const bytes = Buffer.from(text);
-    this.#lines.push({ bytes, kind, isBegun: false });
+    const line = { bytes, kind, isBegun: false };
+    this.#lines.push(line);
+    if (kind === 'audit') this.#lastAudit = line;
     this.#waitingBytes += bytes.length;
     outputsWithLines.add(this);
     this.#continue();
+  }
+
+  /** @returns its name if it is late; see {@link untilAuditWritten} */
+  async untilAuditWritten(timeoutMs: number): Promise<string | null> {
+    const line = this.#lastAudit;
+    if (line === null) return null;
+    if (this.#isStalled) return this.#name;
+    return new Promise((resolve) => {
+      const timer = setTimeout(() => {
+        this.#isStalled = true;
+        resolve(this.#name);
+      }, timeoutMs);
+      (line.onEnd ??= new Listeners()).add(() => {
+        clearTimeout(timer);
+        resolve(null);
+      });
+    });
   }
 
   /** Writes what it can without the event loop. Only the exit may call it. */
@@ -182,8 +207,11 @@ export class LineOutput {
   #remove(sizeBytes: number): void {
     this.#waitingBytes -= sizeBytes;
     let leftBytes = sizeBytes;
-    while (this.#lines.size > 0 && leftBytes >= this.#lines.peek()!.bytes.length)
-      leftBytes -= this.#lines.shift()!.bytes.length;
+    while (this.#lines.size > 0 && leftBytes >= this.#lines.peek()!.bytes.length) {
+      const written = this.#lines.shift()!;
+      leftBytes -= written.bytes.length;
+      this.#end(written);
+    }
     const line = this.#lines.peek();
     if (line === undefined) outputsWithLines.delete(this);
     else if (leftBytes > 0) {
@@ -192,9 +220,16 @@ export class LineOutput {
     }
   }
 
-  #discard({ bytes, kind }: Line): void {
-    this.#waitingBytes -= bytes.length;
-    this.#countDropped(kind);
+  #end(line: Line): void {
+    this.#isStalled = false;
+    if (line === this.#lastAudit) this.#lastAudit = null;
+    line.onEnd?.emit();
+  }
+
+  #discard(line: Line): void {
+    this.#waitingBytes -= line.bytes.length;
+    this.#countDropped(line.kind);
+    this.#end(line);
     if (this.#lines.size === 0) outputsWithLines.delete(this);
   }
 
@@ -213,6 +248,16 @@ export class LineOutput {
 /** Resolves when every file has its lines, has failed, or hangs. Call it before a planned exit. */
 export async function flushOutputs(): Promise<void> {
   while ([...outputsWithLines].some(({ isWriting }) => isWriting)) await sleep(1);
+}
+
+/**
+ * Waits until every output of this thread has written the audit lines that it has now, or has counted
+ * them as dropped. An output that has taken nothing since the last timeout is late at once.
+ * @returns the names of the outputs that are late. Never rejects.
+ */
+export async function untilAuditWritten(timeoutMs: number): Promise<string[]> {
+  const waits = [...outputsWithLines].map((output) => output.untilAuditWritten(timeoutMs));
+  return (await Promise.all(waits)).filter((name) => name !== null);
 }
 
 function watchExit(): void {

@@ -6,7 +6,9 @@ import { closeSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { temporaryDirectory } from '../../harness/index.js';
+import { requestCode, responseCode } from '@raftmq/protocol';
+import { RemotingClient } from '@raftmq/rpc';
+import { autoClose, temporaryDirectory } from '../../harness/index.js';
 import { SERVER_KINDS, startUnread } from '../../harness/unread-servers.js';
 
 /** Logs 2 MiB of lines, an audit event and a fatal error. */
@@ -33,6 +35,27 @@ test.each(SERVER_KINDS)('%s serves and stops while nothing reads its output', as
   await waitFor(exportsMetric, 'it has written a line, and serves', 60_000);
   child.kill('SIGTERM');
   expect(await exited).toEqual([0, null]);
+});
+
+test('a change is confirmed although nothing reads its audit event, which is counted and reported', async () => {
+  const { child, metrics, port } = await startUnread('mqnamesrv');
+  const client = autoClose(new RemotingClient({}));
+  const request = {
+    code: requestCode.WIPE_WRITE_PERM_OF_BROKER,
+    fields: { brokerName: 'broker-a' },
+    body: Buffer.alloc(0),
+  };
+  const change = () => client.invoke(`127.0.0.1:${port}`, request, 30_000);
+  const scrape = async () => (await fetch(`http://127.0.0.1:${metrics}/metrics`)).text();
+  const response = await waitFor(() => change().catch(() => false as const), 'it serves', 60_000);
+  expect(response.code).toBe(responseCode.SUCCESS);
+  const late = () => scrape().catch(() => '');
+  expect(await waitFor(late, 'it has metrics')).toMatch(/^raftmq_audit_late_events_total\S* 1$/m);
+
+  let text = '';
+  child.stderr!.on('data', (chunk) => (text += String(chunk).trim()));
+  await waitFor(() => text.includes('responded before the audit event was written'), 'the report');
+  expect(text).toMatch(/administrative change .*WIPE_WRITE_PERM_OF_BROKER/);
 });
 
 test.each(['socket', 'file'])(

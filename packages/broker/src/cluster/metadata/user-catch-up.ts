@@ -74,7 +74,7 @@ export class UserCatchUp {
           const users = records.filter(isUserRecord);
           // A broker that already has these records gets none, and leaves no event.
           if (users.length > 0)
-            audit.changed(
+            void audit.changed(
               callerOf(context),
               { resource: 'User:*', details: { readOnly: true }, repeats: 'stream' },
               { result: 'success', error: '' },
