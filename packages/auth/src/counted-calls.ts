@@ -32,6 +32,23 @@ const SEND_METHODS: ReadonlySet<string> = new Set([
   'SEND_BATCH_MESSAGE',
 ]);
 
+/** The calls that end a delivery or a transaction, and so free what the broker keeps for it. */
+const ACK_METHODS: ReadonlySet<string> = new Set([
+  'AckMessage',
+  'UpdateOffset',
+  'EndTransaction',
+  'ACK_MESSAGE',
+  'UPDATE_CONSUMER_OFFSET',
+  'END_TRANSACTION',
+]);
+
+/** The memory for the calls of Normal users. */
+export interface CallPools {
+  readonly calls: SharedPool;
+  /** For the acknowledgments and commits that do not fit into `calls`. No poll can take it. */
+  readonly acks: SharedPool;
+}
+
 /** What a call with a request of this size is charged. */
 export function callBytesOf(requestBytes: number): number {
   return CALL_BYTES + requestBytes;
@@ -42,7 +59,13 @@ function payerOf(caller: Caller): ShareUser {
   return caller.isBroker || SEND_METHODS.has(caller.method) ? null : shareUserOf(caller);
 }
 
-/** Consumers repeat their polls at once, so a share full of polls would never admit an acknowledgment. */
+function poolOf({ calls, acks }: CallPools, caller: Caller, sizeBytes: number): SharedPool {
+  const needsReserve =
+    ACK_METHODS.has(caller.method) && !calls.userShares.allows(shareUserOf(caller), sizeBytes);
+  return needsReserve ? acks : calls;
+}
+
+/** Consumers repeat their polls at once, so a share full of polls would never admit a heartbeat. */
 function headroomOf(pool: SharedPool, user: ShareUser): number {
   return Math.floor(pool.userShares.heldBy(user) * HEADROOM_FRACTION);
 }
@@ -52,7 +75,7 @@ function headroomOf(pool: SharedPool, user: ShareUser): number {
  * @param responseTo encodes the response to a refused call, or throws
  */
 export function countedMethod(
-  pool: SharedPool,
+  pools: CallPools,
   raw: RawMethod,
   responseTo: (error: MqError, context: CallContext) => Buffer,
 ): RawMethod {
@@ -64,6 +87,7 @@ export function countedMethod(
         const user = payerOf(callerOf(context));
         if (user === null) return raw.handler(request, writer, context);
         const sizeBytes = callBytesOf(request.length);
+        const pool = pools.calls;
         const refusal = pool.refusal(user, sizeBytes + headroomOf(pool, user));
         if (refusal === null)
           return whileHeld(pool, user, sizeBytes, () => raw.handler(request, writer, context));
@@ -77,6 +101,7 @@ export function countedMethod(
       const user = payerOf(callerOf(context));
       if (user === null) return raw.handler(request, context);
       const sizeBytes = callBytesOf(request.length);
+      const pool = poolOf(pools, callerOf(context), sizeBytes);
       const refusal = pool.refusal(user, sizeBytes);
       if (refusal !== null) return responseTo(refusal, context);
       const pending = raw.handler(request, context);
@@ -96,7 +121,7 @@ export function countedMethod(
 
 /** Runs the handler of a remoting request, and counts the request until it has a response. */
 export function countedRequest(
-  pool: SharedPool,
+  pools: CallPools,
   request: Frame,
   caller: Caller,
   handle: () => Promise<FrameContent>,
@@ -104,6 +129,7 @@ export function countedRequest(
   const user = payerOf(caller);
   if (user === null) return handle();
   const sizeBytes = callBytesOf(request.sizeBytes);
+  const pool = poolOf(pools, caller, sizeBytes);
   const neededBytes = sizeBytes + (isPoll(request) ? headroomOf(pool, user) : 0);
   // A client may misread the refusal of an offset query. A genuine one is small.
   const isExempt = isOffsetQuery(caller) && request.sizeBytes <= CALL_BYTES;

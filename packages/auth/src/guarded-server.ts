@@ -9,7 +9,6 @@ import {
   systemClock,
   type CancelSignal,
   type MqError,
-  type SharedPool,
 } from '@raftmq/base';
 import {
   HEALTH_SERVICE,
@@ -44,7 +43,7 @@ import { type RequiredPermissions } from './permission.js';
 import { isWatchedPoll, serveWatchedPoll } from './remoting-polls.js';
 import { auditedHandler, auditedMethod, type GrpcAudit } from './audited-requests.js';
 import { type ApiName, type Caller } from './caller.js';
-import { countedMethod, countedRequest } from './counted-calls.js';
+import { countedMethod, countedRequest, type CallPools } from './counted-calls.js';
 import { holdMisreadFailure } from './misread-failures.js';
 
 /** Describes a gRPC service to the authorizer. */
@@ -102,7 +101,7 @@ export class GuardedServer {
   readonly #server: RpcServer;
   readonly #authorizer: Authorizer;
   readonly #remoting: GuardedRemotingHandler;
-  readonly #calls: SharedPool | undefined;
+  readonly #calls: CallPools | undefined;
   readonly #unaryHandlers = new Map<string, RawMethodOf<'unary'>['handler']>();
   /** For calls without valid credentials, whose bodies only a public method parses. */
   readonly #refusedMemory = new MethodMemory(16 * MIB, 64 * 1024);
@@ -114,7 +113,7 @@ export class GuardedServer {
     options: Omit<RpcServerOptions, 'remoting'> & {
       readonly remoting: GuardedRemotingHandler;
       /** The memory for the calls of Normal users. A server whose calls do not wait needs none. */
-      readonly calls?: SharedPool;
+      readonly calls?: CallPools;
     },
   ) {
     this.#authorizer = authorizer;

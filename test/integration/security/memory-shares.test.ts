@@ -107,6 +107,14 @@ test('the waiting calls of one user leave memory for others, and do not stop its
   );
   expect((await remoting.call('GET_MAX_OFFSET', queue)).code).toBe(responseCode.SYSTEM_BUSY);
   expect((await remoting.call('QUERY_CONSUMER_OFFSET', queue)).code).toBe(responseCode.SUCCESS);
+  // Acknowledgments and commits have a reserve, which has a limit too.
+  expect(await caller.outcome('AckMessage', ack)).toMatch(/^40013/);
+  await remoting.ok('UPDATE_CONSUMER_OFFSET', { ...pull, commitOffset: 0 });
+  await remoting.ok('UPDATE_CONSUMER_OFFSET', { ...pull, commitOffset: 0 }, Buffer.alloc(MIB));
+  const huge = Buffer.alloc(8 * MIB);
+  expect(
+    (await remoting.call('UPDATE_CONSUMER_OFFSET', { ...pull, commitOffset: 0 }, huge)).remark,
+  ).toContain('user a has 0 bytes of acknowledgments');
   expect(await caller.outcome('SendMessage', sendRequest('sent'))).toMatch(/^20000/);
   await remoting.send('sent', 'x');
   expect(await grpc('b').outcome('QueryRoute', route)).toMatch(/^20000/);

@@ -1,5 +1,6 @@
 /** The tables that have shares. `docs/reference/quota-rules.md` says what each counts. */
 export const SHARE_NAMES = [
+  'ack_bytes',
   'call_bytes',
   'client_ids',
   'clients',

@@ -152,8 +152,15 @@ export function openApis(options: ApisOptions): ApiServices {
       name: 'call_bytes',
       unit: 'bytes of calls in flight',
       remedy:
-        'make fewer or smaller calls at once, or give the broker more memory; a long poll also needs free space for acknowledgments',
+        'make fewer or smaller calls at once, or give the broker more memory; a long poll also needs free space for short calls',
       limit: () => Math.floor(memory.shareBytes),
+      isTransient: true,
+    }),
+    acks: new SharedPool({
+      name: 'ack_bytes',
+      unit: 'bytes of acknowledgments and commits in flight',
+      remedy: 'make fewer or smaller calls at once, or give the broker more memory',
+      limit: () => Math.floor(memory.shareBytes / 8),
       isTransient: true,
     }),
     overload: new Overload({ ...common, memory, commitStalledMs: options.commitStalledMs }),

@@ -241,7 +241,7 @@ export class Servers {
         this.#parts.drain.noteRequest(request.code, connection.signal);
         return remoting.handler(request, connection, caller, signal);
       },
-      calls: services.calls,
+      calls: { calls: services.calls, acks: services.acks },
       trustedProxies: settings.trustedProxies,
       workClassOf,
       timelyBytes: () => services.overload.timelyBytes,
@@ -421,6 +421,7 @@ export class Servers {
       ...services.registry.userShares,
       ...messaging.userShares,
       services.calls.userShares,
+      services.acks.userShares,
       services.quotas.userShares,
       services.quotas.writes.inFlight,
       services.forwarder.userShares,

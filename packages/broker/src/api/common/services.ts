@@ -101,6 +101,8 @@ export interface ApiServices {
   readonly memory: RequestMemory;
   /** The memory for calls in flight, other than sends. */
   readonly calls: SharedPool;
+  /** The memory for the acknowledgments and commits of users whose share of `calls` is full. */
+  readonly acks: SharedPool;
   readonly overload: Overload;
   readonly oneWaySends: OneWaySends;
 }
