@@ -8,21 +8,20 @@ let wait: InodeWait;
 let used: number;
 let hasSpace: boolean;
 let mayWait: boolean;
+let hasUsage: boolean;
 
 beforeEach(() => {
-  [clock, used, hasSpace, mayWait] = [new ManualClock(), 100, true, true];
+  [clock, used, hasSpace, mayWait, hasUsage] = [new ManualClock(), 100, true, true, true];
   const create = async (): Promise<never> => {
     if (used === 100 || !hasSpace) throw Object.assign(new Error('no space'), { code: 'ENOSPC' });
     return 'created' as never;
   };
   wait = new InodeWait({
     disk: { ...nodeDisk, open: create, makeDirectory: create },
-    usage: async () => ({
-      usedBytes: 1,
-      freeBytes: 9,
-      totalBytes: 10,
-      inodes: { used, total: 100 },
-    }),
+    usage: async () => {
+      if (!hasUsage) throw new Error('statfs failed');
+      return { usedBytes: 1, freeBytes: 9, totalBytes: 10, inodes: { used, total: 100 } };
+    },
     mayWait: () => mayWait,
     clock,
   });
@@ -53,4 +52,11 @@ test('a stop ends the wait with an error that names the inodes', async () => {
 test('a creation that lacks space, and not an inode, fails', async () => {
   [used, hasSpace] = [10, false];
   await expect(wait.disk.makeDirectory('a')).rejects.toThrow(/^no space$/);
+});
+
+test('if the inodes cannot be counted, the error says why, and has their remedy', async () => {
+  hasUsage = false;
+  await expect(wait.disk.makeDirectory('a')).rejects.toThrow(
+    /^no space; .*could not be counted \(statfs failed\).*du --inodes/,
+  );
 });

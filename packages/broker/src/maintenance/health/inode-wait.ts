@@ -1,4 +1,4 @@
-import { Listeners, sleep, type Clock, type Disk, type DiskUsage } from '@raftmq/base';
+import { errorText, Listeners, sleep, type Clock, type Disk, type DiskUsage } from '@raftmq/base';
 
 const RETRY_MS = 200;
 /** A flush of the state store creates several files. */
@@ -41,12 +41,13 @@ export class InodeWait {
 
   /**
    * Resolves when files can be created, or when it may not wait. Call it before work that cannot be repeated.
+   * It does not wait if the inodes cannot be counted, because nothing would end that wait.
    * @returns whether it has waited
    */
   async untilFree(): Promise<boolean> {
     const { mayWait, clock } = this.#options;
     let hasWaited = false;
-    for (; mayWait() && (await this.#lacksInodes()); hasWaited = true) {
+    for (; mayWait() && (await this.#lacksInodes().catch(() => false)); hasWaited = true) {
       if (!hasWaited) this.onWait.emit();
       await sleep(clock, RETRY_MS);
     }
@@ -62,15 +63,18 @@ export class InodeWait {
         if (failure.code !== 'ENOSPC') throw error;
         // The inodes may have been freed since the first attempt.
         if ((await this.untilFree()) || isFirst) continue;
-        if (await this.#lacksInodes())
-          failure.message += `; the file system has no free inodes: ${INODE_REMEDY}`;
+        failure.message += await this.#lacksInodes().then(
+          (lacks) => (lacks ? `; the file system has no free inodes: ${INODE_REMEDY}` : ''),
+          (cause: unknown) =>
+            `; the free inodes could not be counted (${errorText(cause)}). If "df -i" shows none, ${INODE_REMEDY}`,
+        );
         throw error;
       }
     }
   }
 
   async #lacksInodes(): Promise<boolean> {
-    const inodes = (await this.#options.usage().catch(() => null))?.inodes;
+    const { inodes } = await this.#options.usage();
     return inodes !== undefined && inodes.total - inodes.used < FREE_INODES_MIN;
   }
 }
