@@ -18,6 +18,8 @@ beforeAll(async () => {
   client = cluster.remoting();
 });
 
+const refusals = (): Promise<number> => cluster.node().metric('raftmq_lane_writes_refused_total');
+
 /** A group with the name of its topic, and a lane. Only the message `own` belongs to the lane. */
 async function openLane(group: string) {
   const { consumerGroups, lanes } = cluster.admin;
@@ -74,6 +76,7 @@ async function openLane(group: string) {
 
 test('a canary can make retries only of the messages of its lane', async () => {
   const lane = await openLane('open');
+  const before = await refusals();
   for (const message of [lane.earlier, lane.other]) {
     expect(await lane.sendBack(message)).toBe(responseCode.NO_PERMISSION);
     expect(await lane.sendBack(message, -1)).toBe(responseCode.NO_PERMISSION);
@@ -81,6 +84,7 @@ test('a canary can make retries only of the messages of its lane', async () => {
   }
   expect(await lane.sendBack(lane.own)).toBe(responseCode.SUCCESS);
   expect(await lane.sendAgain(lane.own)).toBe(responseCode.SUCCESS);
+  expect(await refusals()).toBe(before + 4);
   await lane.commit();
   await lane.close();
   expect(await lane.bodiesIn('%RETRY%')).toEqual(['own', 'own']);
@@ -89,10 +93,12 @@ test('a canary can make retries only of the messages of its lane', async () => {
 
 test('a closed lane takes no writes, and its group gets the refused message once', async () => {
   const lane = await openLane('closed');
+  const before = await refusals();
   await lane.close();
   expect(await lane.sendBack(lane.own)).toBe(responseCode.NO_PERMISSION);
   expect(await lane.sendBack(lane.own, -1)).toBe(responseCode.NO_PERMISSION);
   expect(await lane.sendAgain(lane.own)).toBe(responseCode.NO_PERMISSION);
+  expect(await refusals()).toBe(before + 3);
   const producer = await cluster.producer();
   const topic = '%RETRY%closed-canary';
   await client.call('PULL_MESSAGE', { ...pullFields(topic), consumerGroup: 'closed-canary' });

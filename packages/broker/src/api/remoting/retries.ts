@@ -96,8 +96,7 @@ async function sendBack(services: RemotingServices, call: Call): Promise<FrameCo
   const isOwn = await messaging.lanes.maySendBack(group, failed);
   messaging.lanes.checkWrite(group);
   if (!isOwn)
-    throw new MqError(
-      'FORBIDDEN',
+    throw messaging.lanes.refusal(
       `the message at commit log position ${position} does not belong to lane ${group}; send it back as the consumer group that received it`,
     );
   const retries = Math.min(storedReconsumeTimes(failed) + 1, 0x7fff_ffff);

@@ -38,6 +38,10 @@ const COUNTERS = {
     'raftmq_lane_messages_returned_total',
     'Messages, retries and dead letters that closed lanes have given to their consumer groups.',
   ],
+  laneWritesRefused: [
+    'raftmq_lane_writes_refused_total',
+    'Retries and dead letters of canaries that were refused, because the lane was not open or the message did not belong to it.',
+  ],
   deadLettersResent: [
     'raftmq_dead_letters_resent_total',
     'Dead letters resent to their consumer group or topic.',

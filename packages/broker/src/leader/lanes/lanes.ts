@@ -190,10 +190,15 @@ export class Lanes {
   checkWrite(group: string): void {
     const lane = this.#options.tables.lanes.get(group);
     if (lane === undefined ? !this.#definitions.has(group) : lane.state === 'open') return;
-    throw new MqError(
-      'FORBIDDEN',
+    throw this.refusal(
       `lane ${group} is not open, so it takes no retries or dead letters; stop this consumer, because a close gives its unconsumed messages to the lane's consumer group`,
     );
+  }
+
+  /** Counts a refused retry or dead letter of a canary, and returns its error. */
+  refusal(message: string): MqError {
+    this.#options.probe.laneWritesRefused++;
+    return new MqError('FORBIDDEN', message);
   }
 
   /** Whether a consumer group may make a retry of a stored message. A lane may only of its own. */
