@@ -141,9 +141,9 @@ export class PeerLink {
     return `${this.#options.self().admittedAt} ${hasMembershipEntry ? address : ''}`;
   }
 
-  /** Closes the connection early, because an inbound hello showed that the peer has restarted. */
-  peerRestarted(): void {
-    if (this.#up) this.#connection?.close();
+  /** Closes the connection, or gives up the hello in flight. The next attempt sends a new hello. */
+  reconnect(): void {
+    this.#connection?.close();
   }
 
   stop(): void {
@@ -162,27 +162,23 @@ export class PeerLink {
       this.#retry();
       return;
     }
-    const caller = self();
     const connection = dial(address);
     this.#connection = connection;
     this.#cancelTimer = clock.setTimer(helloTimeoutMs, () => connection.destroy());
     connection.listen({
-      frame: (kind, control) => this.#responded(connection, caller, kind, control),
+      frame: (kind, control) => this.#responded(connection, kind, control),
       closed: (failure) => this.#closed(connection, failure),
     });
     this.#lastAnnouncement = this.#currentAnnouncement();
+    const caller = self();
     const signatures = guard?.sign(helloSignedText(caller, caller.nodeId, peer), peer);
     connection.send(encodeHello(caller, peer, claim(), signatures, address), []);
   }
 
-  #responded(connection: Connection, caller: Identity, kind: number, control: Buffer): void {
+  #responded(connection: Connection, kind: number, control: Buffer): void {
     if (this.#up || this.#stopped || connection !== this.#connection) return;
-    const { self, logger, peer, probe } = this.#options;
-    const received = decodeResponse(kind, control);
-    // The peer may accept the data directory that a leader has admitted since the hello.
-    const isOvertaken = self().admittedAt !== caller.admittedAt;
-    if (isOvertaken && received.refused === '' && !received.known) return connection.close();
-    const response = this.#options.believed(received);
+    const { logger, peer, probe } = this.#options;
+    const response = this.#options.believed(decodeResponse(kind, control));
     if (response.permanent) return this.#options.dismissed(response);
     if (response.refused !== '') {
       probe.refused++;

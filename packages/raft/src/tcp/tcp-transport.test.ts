@@ -503,7 +503,7 @@ describe('a hostile witness', () => {
   const versions = { min: 12, max: 12 };
 
   /** Replica 0 with the witness 1. `responses` are what the witness says to each hello. */
-  async function startWithWitness(responses: Partial<HelloResponse>[] = []) {
+  async function startWithWitness(responses: Partial<HelloResponse>[] = [], isVoter = true) {
     const sockets: Socket[] = [];
     const server = createServer((socket) => {
       const accepted = { refused: '', permanent: false, known: true, hasLog: false, version: 12 };
@@ -523,7 +523,9 @@ describe('a hostile witness', () => {
     closers.push(() => void server.close());
     const asked: boolean[] = [];
     const dismissals: string[] = [];
+    const peerRegistry = await openPeerRegistry(0, new Map());
     const node = await startNode(0, new Map(), {
+      peerRegistry,
       versions: () => versions,
       guard: { sign: () => ({ signature: '', witnessSignature: '' }), check: () => 'witness' },
       reporter: (stopsVoting) => (asked.push(stopsVoting), Promise.resolve('own')),
@@ -534,7 +536,7 @@ describe('a hostile witness', () => {
     const witness = {
       id: 1,
       address: `127.0.0.1:${(server.address() as AddressInfo).port}`,
-      voter: true,
+      voter: isVoter,
     };
     const membership = { index: 1, members, removed: [], witness, before: null };
     node.transport.follow({
@@ -552,7 +554,7 @@ describe('a hostile witness', () => {
       for (const frame of frames) caller.connection.send(frame, []);
       return caller;
     };
-    return { node, call, asked, dismissals, sockets };
+    return { node, call, asked, dismissals, sockets, peerRegistry };
   }
 
   function reportFrame(kind: number, id: number, rest: Buffer): Buffer {
@@ -618,6 +620,14 @@ describe('a hostile witness', () => {
       states: [],
       dials: 4,
     });
+  });
+
+  test('gets no messages while it joins and does not know the replica, until an admission', async () => {
+    const { node, peerRegistry } = await startWithWitness([{ known: false }], false);
+    await waitFor(() => node.transport.connectedIds.includes(1), 'it has responded');
+    expect(node.transport.isConnected(1)).toBe(false);
+    await peerRegistry.admitted(12);
+    await waitFor(() => node.transport.isConnected(1), 'the hello is repeated');
   });
 
   test('is believed at the first contact, when the data directory may be outdated', async () => {

@@ -206,9 +206,12 @@ export class TcpTransport implements Transport {
     });
     this.#server = this.#portLimits.createServer((socket) => this.#port.take(socket));
     peerRegistry.onAdmitted.add(() => {
-      for (const link of this.#links.values()) link.announce();
-      // A witness that knew an earlier directory of this replica accepts the admitted one.
-      if (this.#foreignId !== null) this.#links.get(this.#foreignId)?.peerRestarted();
+      // A peer that knew an earlier directory of this replica accepts the admitted one, so a hello
+      // that has not led to a working link is outdated.
+      for (const [peer, link] of this.#links) {
+        if (this.isConnected(peer)) link.announce();
+        else link.reconnect();
+      }
     });
   }
 
@@ -459,7 +462,7 @@ export class TcpTransport implements Transport {
     this.#options.onCalled?.(hello.calledAddress);
     this.#recordClaim(hello);
     const link = this.#links.get(hello.from);
-    if (link?.session !== null && link?.session !== hello.session) link?.peerRestarted();
+    if (link?.session !== null && link?.session !== hello.session) link?.reconnect();
     const registered = peerRegistry.registerPeer(hello.from, peerEpochOf(hello));
     if (registered === null) {
       const { from, incarnation, starts } = hello;
