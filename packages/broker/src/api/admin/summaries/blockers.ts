@@ -48,6 +48,18 @@ export function stallLimits(
   return { minMs: STALLED_MS_MIN, heldMs, honorsAskedTime: true };
 }
 
+/**
+ * See `SubscriptionSummary.late_after_ms`. A message is not late before {@link classifyHeads} would
+ * call it held, so that a stuck consumer is not first reported as idle.
+ */
+export function lateAfterMs(heads: readonly QueueHead[], limits: StallLimits): number {
+  const allowedMs = ({ message, askedLeftMs }: QueueHead): number =>
+    limits.honorsAskedTime && askedLeftMs !== null
+      ? Math.round(message.heldMs + askedLeftMs) + limits.minMs
+      : 0;
+  return heads.reduce((longestMs, head) => Math.max(longestMs, allowedMs(head)), limits.heldMs);
+}
+
 /** A pull consumer that has more uncommitted messages in a queue is working through a backlog. */
 const PULL_BATCH = 32;
 
@@ -74,7 +86,8 @@ export function classifyHeads(heads: readonly QueueHead[], limits: StallLimits):
       : !message.retrying &&
         Math.min(message.heldMs, stalledMs) >= heldMs &&
         (isOvertaken || !working.has(message.clientId));
-    const isRetrying = message.retrying && !(isAsked && askedLeftMs > 0);
+    // The end of a duration that the client chose is no failure until the message is delivered again.
+    const isRetrying = message.retrying && !isAsked;
     const isFailing = (isRetrying || message.attempt > 1) && message.openMs >= minMs;
     // After a failure, a whole ordered batch is delivered again with a higher attempt count.
     if (isOrdered) {

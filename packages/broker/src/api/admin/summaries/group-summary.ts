@@ -34,6 +34,7 @@ import {
   type BlockerKind,
   blockerKind,
   classifyHeads,
+  lateAfterMs,
   type QueueHead,
   stallLimits,
   type StallLimits,
@@ -435,7 +436,7 @@ export class GroupSummaries {
       blocker: worst?.message ?? null,
       blockerKind: worst?.kind ?? blockerKind.NONE,
       unservedMs: this.#unservedMs(queues, pass),
-      lateAfterMs: lateAfterMs(queues, this.#limits(group, pass)),
+      lateAfterMs: lateAfterMs(queues.flatMap(({ head }) => head ?? []), this.#limits(group, pass)),
       unsubscribed: isUnsubscribed(source, name, topic),
       waitReason: await this.#waitReason(name, lagging, pass),
     };
@@ -581,13 +582,6 @@ function blockersOf(queues: readonly Queue[], limits: StallLimits): Blocker[] {
     .map((head, i) => ({ ...head, kind: kinds[i]! }))
     .filter(({ kind }) => kind !== blockerKind.NONE)
     .sort((a, b) => b.kind - a.kind || b.message.openMs - a.message.openMs);
-}
-
-/** See `SubscriptionSummary.late_after_ms`. */
-function lateAfterMs(queues: readonly Queue[], { heldMs, honorsAskedTime }: StallLimits): number {
-  const askedMs = ({ head }: Queue): number =>
-    honorsAskedTime && head?.askedLeftMs ? Math.round(head.message.heldMs + head.askedLeftMs) : 0;
-  return queues.reduce((longestMs, queue) => Math.max(longestMs, askedMs(queue)), heldMs);
 }
 
 function unidentified(

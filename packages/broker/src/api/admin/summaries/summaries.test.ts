@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { type TopicRow } from '../../../state/tables/tables.js';
-import { blockerKind, classifyHeads, stallLimits, type QueueHead } from './blockers.js';
+import { blockerKind, classifyHeads, lateAfterMs, stallLimits, type QueueHead } from './blockers.js';
 import { RECENT_DEAD_LETTERS_MS, RecentDeadLetters } from './recent-dead-letters.js';
 import { SAMPLE_INTERVAL_MS, SampleTable, SERIES_MAX } from './sample-table.js';
 import { SharedResult } from './shared-result.js';
@@ -65,6 +65,18 @@ test.each<[string, QueueHead[], number[]]>([
   ['an ordered batch that recovers', [head({ isOrdered: true, attempt: 2, ...moving })], [NONE]],
 ])('classifyHeads: %s', (_, heads, kinds) => {
   expect(classifyHeads(heads, stallLimits({ heldMs: 5, isKnown: true }, 0))).toEqual(kinds);
+});
+
+test('a message whose invisible duration has ended is neither failing nor late before it is held', () => {
+  const limits = stallLimits({ heldMs: 5, isKnown: true }, 0);
+  for (let heldMs = 0; heldMs <= 30_000; heldMs += 1_000) {
+    const askedLeftMs = 10_000 - heldMs;
+    const heads = [head({ heldMs, openMs: heldMs, askedLeftMs, retrying: askedLeftMs <= 0 })];
+    const isLate = heldMs >= lateAfterMs(heads, limits);
+    expect([heldMs, classifyHeads(heads, limits), isLate]).toEqual(
+      heldMs < 25_000 ? [heldMs, [NONE], false] : [heldMs, [HELD], true],
+    );
+  }
 });
 
 test.each([
