@@ -75,6 +75,8 @@ describe.each([
         await cluster.remoting(leader).send(name, 'a');
         expect(await receive(leader, name)).toEqual([1]);
         expect(await leader.metric(RELEASES)).toBe(releases + 1);
+        const delivered = `^raftmq_consumer_delivered_messages_total.*"${name}".* 1$`;
+        expect((await leader.get('/metrics')).body).toMatch(new RegExp(delivered, 'm'));
       } finally {
         follower.signal('SIGCONT');
       }

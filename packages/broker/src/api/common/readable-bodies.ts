@@ -100,13 +100,14 @@ async function convertDeliveries(
  * @param cause makes the message a dead letter; without a cause, it is released
  */
 export function abandonDelivery(
-  { messaging: { receipts }, logger }: ApiServices,
+  { messaging: { receipts, outcomes }, logger }: ApiServices,
   { group, topic }: { readonly group: string; readonly topic: string },
   receiptHandle: string,
   cause: DeadLetterCause | undefined,
 ): void {
   const target = { messageId: '', receiptHandle };
   const retryMs = consumeLimits.abandonedVisibleAfterMs;
+  if (cause === undefined) outcomes.noteReleased(group);
   const ending =
     cause === undefined
       ? receipts.changeInvisible(group, topic, target, 0, true)

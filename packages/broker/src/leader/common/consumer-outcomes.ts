@@ -15,6 +15,8 @@ class GroupOutcomes {
   uncommitted = 0;
   /** Messages that were sent back, and are yet to be deducted from a commit. */
   sentBack = 0;
+  /** Leased messages that were counted, but not sent, and are yet to be deducted from a delivery. */
+  released = 0;
   /** The longest hold that ended in a success, in the last two hours that had a success. */
   readonly holds = { sinceMs: -Infinity, longestMs: 0, longestBeforeMs: 0 };
   refused: { readonly filter: adminProto.RefusedFilter; readonly atMs: GroupMs } | null = null;
@@ -49,6 +51,21 @@ export class ConsumerOutcomes {
 
   count(group: string, outcome: 'delivered' | 'succeeded' | 'failed', messages: number): void {
     if (messages > 0) this.#open(group)?.[outcome].add(this.#clock.wallMs(), messages);
+  }
+
+  /** Counts messages that were leased to a consumer. */
+  countLeased(group: string, messages: number): void {
+    const outcomes = this.#open(group);
+    if (outcomes === undefined) return;
+    const counted = Math.min(messages, outcomes.released);
+    outcomes.released -= counted;
+    this.count(group, 'delivered', messages - counted);
+  }
+
+  /** Records that a leased message was released before it was sent, so that it counts only once. */
+  noteReleased(group: string): void {
+    const outcomes = this.#open(group);
+    if (outcomes !== undefined) outcomes.released++;
   }
 
   /** Counts messages that were delivered without a lease. */

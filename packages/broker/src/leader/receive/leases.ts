@@ -91,7 +91,7 @@ export class Leases {
     this.#options.probe.messagesDelivered += messages.length;
     const { attemptId, autoRenew } = call.request;
     const { outcomes } = this.#options;
-    outcomes.count(call.group, 'delivered', messages.length);
+    outcomes.countLeased(call.group, messages.length);
     if (!autoRenew) outcomes.count(call.group, 'failed', redeliveredCount(messages));
     if (attemptId !== null || autoRenew) this.#remember(call, plans, grants);
     call.respond(messages);
