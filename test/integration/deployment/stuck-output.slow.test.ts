@@ -49,7 +49,7 @@ test('a change is confirmed although nothing reads its audit event, which is cou
   const scrape = async () => (await fetch(`http://127.0.0.1:${metrics}/metrics`)).text();
   const response = await waitFor(() => change().catch(() => false as const), 'it serves', 60_000);
   expect(response.code).toBe(responseCode.SUCCESS);
-  const late = () => scrape().catch(() => '');
+  const late = () => scrape().catch(() => false as const);
   expect(await waitFor(late, 'it has metrics')).toMatch(/^raftmq_audit_late_events_total\S* 1$/m);
 
   let text = '';
