@@ -1,10 +1,11 @@
 /* POP and server-side rebalancing with access control. compat/consume-modes.test.ts has the real client. */
 
-import { beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { messagesIn, responseCode, SUCCESS, type StoredMessage } from '@raftmq/protocol';
+import { decodeFrame, encodeFrame } from '@raftmq/rpc';
 import { credentialsOf, startCluster, type Cluster } from '../../harness/index.js';
-import { heartbeatOf, pullFields } from '../../harness/remoting-client.js';
+import { heartbeatOf, pullFields, type TestRemotingClient } from '../../harness/remoting-client.js';
 
 const HOUR_MS = 3_600_000;
 const MAX_ATTEMPTS = 5;
@@ -69,6 +70,35 @@ test.each([
     client.respond = () => ({ ...SUCCESS, body: Buffer.from(JSON.stringify({ properties })) });
     const fields = { ...pullFields(topic), queueId: -1, pollTime: 15_000, invisibleTime: 60_000 };
     expect(messagesIn(await client.ok('POP_MESSAGE', fields))).toHaveLength(polled);
+  },
+);
+
+/** Changes the language in the frames that a client sends from now on. */
+function speak({ socket }: TestRemotingClient, language: string): void {
+  const write = socket.write.bind(socket);
+  jest.spyOn(socket, 'write').mockImplementation((bytes, ended) => {
+    const frame = decodeFrame(bytes as Buffer)!;
+    return write(encodeFrame(frame, { ...frame, language }), ended);
+  });
+}
+
+test.each([
+  { language: 'OTHER', count: 1, asked: 0 },
+  { language: 'GO', count: 1, asked: 0 },
+  // It acknowledges a delivery above its limit, which it does not report.
+  { language: 'RUST', count: 0, asked: 1 },
+])(
+  'a $language client gets full batches, and the count $count at the second delivery',
+  async ({ language, count, asked }) => {
+    const topic = `pop-language-${language}`;
+    const { client } = await popConsumer(topic, null);
+    for (const body of ['b', 'c']) await cluster.remoting().send(topic, body);
+    speak(client, language);
+    const fields = { ...pullFields(topic), queueId: -1, pollTime: 15_000, invisibleTime: 1 };
+    const counts = async () =>
+      messagesIn(await client.ok('POP_MESSAGE', fields)).map((one) => one.reconsumeTimes);
+    expect([await counts(), await counts()]).toEqual([Array(3).fill(0), Array(3).fill(count)]);
+    expect(client.asked).toHaveLength(asked);
   },
 );
 

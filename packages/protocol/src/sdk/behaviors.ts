@@ -160,7 +160,17 @@ export const remotingSdk = {
    */
   queriesOffsetsWhenAsked: ({ version }: { readonly version: number }): boolean =>
     version >= V5_1_1,
-  /** The constants of the Java push consumer in POP mode. */
+  /**
+   * In POP mode, its push consumer acknowledges a delivery above its retry limit without calling the
+   * listener. The Rust client is a port of the Java client, but does not report its limit.
+   */
+  discardsAboveRetryLimit: only('JAVA', 'RUST'),
+  /**
+   * At the retry limit 0, it can throw while it reports a failure in POP mode. It then counts the rest
+   * of the listener's batch as in flight forever, and stops polling.
+   */
+  stallsAfterFailedBatch: only('JAVA'),
+  /** The constants of those push consumers in POP mode. */
   pop: {
     /** The `pollTime` of all its requests. */
     pollingMs: 15_000,

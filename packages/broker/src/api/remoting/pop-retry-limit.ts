@@ -1,6 +1,7 @@
 /*
- * The retry limit of a Java push consumer in POP mode (ADR 0099). The client does not send its
- * `maxReconsumeTimes`, and enforces it by acknowledging messages that it has not consumed.
+ * The retry limit of a Java or Rust push consumer in POP mode (ADR 0099). The client does not send its
+ * `maxReconsumeTimes`, and enforces it by acknowledging messages that it has not consumed. Other
+ * clients count as having no limit, so none of this applies to them.
  *
  * Invariants:
  * - No delivery shows a reconsume count at which its client would do that, by the limit that it last
@@ -33,23 +34,21 @@ const AGE_MARGIN_MS = 60_000;
 /** A `before` step: what the envelope of a POP says about the limit. */
 export function retryLimitFields(
   { registry }: RemotingServices,
-  { fields, connectionId }: Call,
+  { fields, connectionId, request }: Call,
   connection: RemotingConnection,
 ): LimitFields | Promise<LimitFields> {
+  if (!remotingSdk.discardsAboveRetryLimit(request)) return { retryLimit: Infinity };
   const group = fields.group();
   const membership = registry.remoting.membership(connectionId, group);
   // A push consumer that has reconnected, or is behind Apache's proxy, has no membership.
   if (membership === undefined && fields.integer('pollTime', 0) !== remotingSdk.pop.pollingMs)
     return { retryLimit: Infinity };
-  return reportedFields(sessionOf(connection), group, membership);
+  return reportedFields(sessionOf(connection), group, membership, request);
 }
 
-/**
- * At the limit 0, the client can throw while it reports a failure. It then counts the rest of the
- * listener's batch as in flight forever, and stops polling. A batch of one has no rest.
- */
-function fieldsOf(limit: RetryLimit, consumesSingly: boolean): LimitFields {
-  const popsSingly = (limit ?? 0) <= 0 && !consumesSingly;
+/** @param mayStall see `remotingSdk.stallsAfterFailedBatch`. A batch of one has no rest. */
+function fieldsOf(limit: RetryLimit, mayStall: boolean): LimitFields {
+  const popsSingly = (limit ?? 0) <= 0 && mayStall;
   return limit === null ? { popsSingly } : { retryLimit: limit, popsSingly };
 }
 
@@ -57,11 +56,13 @@ function reportedFields(
   { connection, memberLimits, otherLimits }: Session,
   group: string,
   membership: Membership | undefined,
+  request: Call['request'],
 ): Promise<LimitFields> {
+  const mayStall = remotingSdk.stallsAfterFailedBatch(request);
   const ask = (): Promise<LimitFields> =>
     askRunningInfo(connection, group).then(
-      ({ retriesMax, consumesSingly }) => fieldsOf(retriesMax, consumesSingly),
-      () => fieldsOf(null, false),
+      ({ retriesMax, consumesSingly }) => fieldsOf(retriesMax, mayStall && !consumesSingly),
+      () => fieldsOf(null, mayStall),
     );
   if (membership !== undefined) {
     otherLimits.delete(group);
