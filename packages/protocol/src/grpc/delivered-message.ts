@@ -11,6 +11,7 @@ import {
   propertyNameHash,
   reservedPropertyNames,
 } from '../stored/properties.js';
+import { recordWithBody } from '../stored/compressed-body.js';
 import { encodeResource } from './shared.js';
 import {
   storedBody,
@@ -213,6 +214,18 @@ export function encodePullMessagePart(
   const unleased: Delivery = { record, receiptHandle: '', deliveryAttempt: 0, invisibleMs: 0 };
   writeMessage(writer, tags.PullMessageResponse.message, unleased, topicResource, null, digest);
   return writer.finish();
+}
+
+/**
+ * The most that a delivery, a transaction check or a verification adds to a pulled message: a receipt
+ * handle or a transaction id, another topic name, and longer length prefixes.
+ */
+const DELIVERY_FIELDS_BYTES_MAX = 768;
+
+/** The most bytes that a gRPC response with this record has beside the body. */
+export function responseFieldsBytesMax(record: Buffer): number {
+  const withoutBody = recordWithBody(record, Buffer.alloc(0), null);
+  return encodePullMessagePart(withoutBody, null).length + DELIVERY_FIELDS_BYTES_MAX;
 }
 
 /**

@@ -62,6 +62,8 @@ export const grpcSdk = {
   /** What it can decompress. */
   bodyReader: ({ language }: Client): BodyReader =>
     GRPC_READERS[language as ClientLanguage] ?? PLAIN_READER,
+  /** Is known to fail a response above 4 MiB. The limit of an unknown SDK is only assumed. */
+  failsLargeResponses: only('NODE_JS', 'DOTNET', 'RUST'),
   /** The cheapest body digest that it supports. The SDKs spell a CRC32 differently. */
   bodyDigest: ({ language }: Client) =>
     language === 'JAVA' ? 'CRC32' : language === 'RAFTMQ' ? 'STORED_CRC32' : 'MD5',

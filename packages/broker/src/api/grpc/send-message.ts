@@ -1,5 +1,5 @@
 import { shareUserOf } from '@raftmq/auth';
-import { isMqError, MqError, Slicer } from '@raftmq/base';
+import { isMqError, Slicer } from '@raftmq/base';
 import {
   commonStatus,
   countSentMessages,
@@ -20,8 +20,6 @@ import {
   type DecodedMessage,
   type PlainGrpcSend,
   type Status,
-  grpcSdk,
-  messageType,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { SLAVE_FAILURE_TEXTS, type SendResult, type SlaveFailure } from '../../messaging.js';
@@ -31,6 +29,7 @@ import { FIELDS_BYTES_MAX, isLargeSend, UNCOUNTED_BYTES_MAX } from '../common/la
 import { ownersOf, placementKeyOf } from '../common/message-owners.js';
 import { admitSend, checkStorage, countStored, bodyBytesMax } from '../common/send-admission.js';
 import { replyingMethod, type Reply } from './pipeline.js';
+import { mayExceedFrame, requireReceivable } from './receivable-sends.js';
 import {
   isMisrouted,
   keepsSends,
@@ -69,8 +68,8 @@ export function sendMessage(services: ApiServices): RawMethod {
       await slicer.each(send.messages, (one) =>
         validateSendContent({ ...send, messages: [one] }, limits, nowMs),
       );
-    if (call.hops === 0 && request.length > protocolLimits.bodySizeBytesMax)
-      requireCheckable(call, send.messages);
+    if (owner === null && mayExceedFrame(call, request))
+      await requireReceivable(services, call, request, send.messages);
     const topic = resolveTopic(send.topic, call.namespace);
     let owners: readonly string[] | null = owner === null ? null : [owner];
     // A forwarded request was already routed by the broker that forwarded it.
@@ -187,24 +186,13 @@ export function sendMessage(services: ApiServices): RawMethod {
     limits.bodySizeBytesMax = bodyBytesMax(services);
     const { call, request } = reply;
     const { largeSends } = services;
-    const isLarge = isLargeRequest(request);
+    const isLarge = isLargeRequest(request) || mayExceedFrame(call, request);
     if (call.hops === 0 && (isLarge || largeSends.blocks(call.peer)))
       return handleInOrder(reply, isLarge);
     const plain = isLarge ? null : readPlainSend(request, limits);
     if (plain === null) reply.follow(handle(reply, request, null));
     else handlePlain(reply, plain);
   });
-}
-
-/** A transaction check contains the body, so the producer must be able to receive it. */
-function requireCheckable(call: ApiCall, messages: readonly DecodedMessage[]): void {
-  const { frameBytesMax } = grpcSdk.bodyReader(call);
-  for (const { messageType: type, body } of messages)
-    if (type === messageType.TRANSACTION && body.length > frameBytesMax)
-      throw new MqError(
-        'MESSAGE_BODY_TOO_LARGE',
-        `the transactional message has ${body.length} bytes, and this SDK cannot receive a transaction check above ${frameBytesMax}; send a smaller body`,
-      );
 }
 
 function isLargeRequest(request: Buffer): boolean {

@@ -3,7 +3,8 @@
  *
  * A body is stored as the producer sent it. A client that reads the stored format gets the stored
  * bytes. Any other client gets the decompressed body, or a recompressed one if the decompressed
- * body would exceed the client's frame size. An uncompressed body above that size is compressed.
+ * body would exceed the client's frame size. An uncompressed body is compressed if the encoded
+ * response would exceed that size.
  */
 
 import { promisify } from 'node:util';
@@ -24,6 +25,7 @@ import {
   largeMessageLimits,
   recordOfDelivery,
   recordWithBody,
+  responseFieldsBytesMax,
   storedBody,
   storedBodySizeBytes,
   storedMessageId,
@@ -43,15 +45,21 @@ export const DECOMPRESSED_BYTES_MAX = largeMessageLimits.frameBytesMax;
 const RESPONSE_BUDGET_BYTES = consumeLimits.receiveFrameSizeBytesMax;
 /** The limit on a response with several records, each of which may get further properties. */
 const RESPONSE_BYTES_MAX = largeMessageLimits.frameBytesMax - 1024 * 1024;
-/** A converted record that every client accepts. The margin is for the fields that a delivery adds. */
-const RECORD_BYTES_MAX = consumeLimits.receiveFrameSizeBytesMax - 8 * 1024;
+const SMALL_FRAME_BYTES = consumeLimits.receiveFrameSizeBytesMax;
+/** What a remoting response adds to a record: its header, and the properties of a delivery. */
+const REMOTING_FIELDS_BYTES = 8 * 1024;
+/** The most that gRPC's encoding adds to a record: it can triple the 32 KiB of properties. */
+const ENCODING_GROWTH_BYTES_MAX = 128 * 1024;
 const BY_FIRST_BYTE: Readonly<Record<number, Compression>> = { 0x1f: 'gzip', 0x78: 'zlib' };
 
 const compressors = { gzip: promisify(gzip), zlib: promisify(deflate) } as const;
 
 /** A record in the form for one reader. */
 interface ConvertedRecord {
-  /** After an error: the stored bytes, declared uncompressed, with {@link BODY_ERROR_PROPERTY}. */
+  /**
+   * After an error: the stored bytes, declared uncompressed, with {@link BODY_ERROR_PROPERTY}. If they
+   * exceed the reader's frame, the body is empty, because the reader would fail the whole response.
+   */
   readonly record: Buffer;
   /** Why the body could not be converted; otherwise null. */
   readonly error: string | null;
@@ -69,10 +77,18 @@ interface Body {
   readonly compression: Compression | null;
 }
 
-/** Whether a reader gets this record unchanged. Allocates nothing for an uncompressed body. */
+/** Whether the encoded response with this record fits the reader's frame. Every record fits a large one. */
+export function fitsFrame({ frameBytesMax }: BodyReader, record: Buffer): boolean {
+  return (
+    frameBytesMax > SMALL_FRAME_BYTES ||
+    record.length + ENCODING_GROWTH_BYTES_MAX <= frameBytesMax ||
+    storedBodySizeBytes(record) + responseFieldsBytesMax(record) <= frameBytesMax
+  );
+}
+
+/** Whether a reader gets this record unchanged. Allocates nothing for an uncompressed body far below 4 MiB. */
 export function readsAsStored(reader: BodyReader, record: Buffer): boolean {
-  const { frameBytesMax } = reader;
-  if (record.length > frameBytesMax && storedBodySizeBytes(record) > frameBytesMax) return false;
+  if (!fitsFrame(reader, record)) return false;
   const compression = compressionOf(storedSysFlag(record));
   if (compression === null) return true;
   // Apache RocketMQ's old clients and its C++ SDK declare zlib with the flags of gzip.
@@ -137,11 +153,10 @@ export class BodyConverter {
     body: Buffer,
     compression: Compression | 'unknown' | null,
     { large, frameBytesMax }: BodyReader,
-    maxBytes: number = RECORD_BYTES_MAX,
+    maxBytes: number = SMALL_FRAME_BYTES - REMOTING_FIELDS_BYTES,
     budget = { leftBytes: 0 },
   ): Promise<Body> {
-    const work = async (): Promise<Body> => {
-      if (this.#slicer.isDue) await this.#slicer.pause();
+    return this.#inTurn(async () => {
       let costBytes = DECOMPRESSED_BYTES_MAX;
       try {
         const plain =
@@ -151,9 +166,11 @@ export class BodyConverter {
           plain.length <= maxBytes || large === null
             ? { body: plain, compression: null }
             : { body: await compressors[large](plain), compression: large };
-        const limitBytes = maxBytes + frameBytesMax - consumeLimits.receiveFrameSizeBytesMax;
+        const limitBytes = maxBytes + frameBytesMax - SMALL_FRAME_BYTES;
         if (result.body.length > limitBytes)
-          throw new Error(`it has ${result.body.length} bytes; the client accepts ${limitBytes}`);
+          throw new Error(
+            `it has ${result.body.length} bytes; the client accepts ${limitBytes} beside the properties; send smaller bodies, or consume with a client that accepts larger responses`,
+          );
         this.#probe.bodiesConverted++;
         return result;
       } catch (error) {
@@ -165,8 +182,20 @@ export class BodyConverter {
       } finally {
         budget.leftBytes -= costBytes;
       }
-    };
-    const result = this.#last.then(work);
+    });
+  }
+
+  /** The size of the smallest form in which a reader can get an uncompressed body. */
+  async smallestSizeBytes(body: Buffer, { large }: BodyReader): Promise<number> {
+    if (large === null) return body.length;
+    return Math.min(body.length, (await this.#inTurn(() => compressors[large](body))).length);
+  }
+
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#last.then(async () => {
+      if (this.#slicer.isDue) await this.#slicer.pause();
+      return work();
+    });
     this.#last = result.then(ignore, ignore);
     return result;
   }
@@ -178,7 +207,11 @@ export class BodyConverter {
   ): Promise<ConvertedRecord> {
     const stored = storedBody(record);
     const format = compressionOf(storedSysFlag(record));
-    const maxBytes = RECORD_BYTES_MAX - (record.length - stored.length);
+    const fieldsBytes =
+      reader.frameBytesMax > SMALL_FRAME_BYTES
+        ? record.length - stored.length + REMOTING_FIELDS_BYTES
+        : responseFieldsBytesMax(record);
+    const maxBytes = SMALL_FRAME_BYTES - fieldsBytes;
     try {
       const result = await this.convertBody(stored, format, reader, maxBytes, budget);
       return { record: recordWithBody(record, result.body, result.compression), error: null };
@@ -194,7 +227,9 @@ export class BodyConverter {
       const raw = recordWithBody(record, stored, null);
       const property = `${BODY_ERROR_PROPERTY}\x01${error}\x02`;
       const { reconsumeTimes } = decodeStoredMessage(record);
-      return { record: recordOfDelivery(raw, property, reconsumeTimes) ?? raw, error };
+      const marked = recordOfDelivery(raw, property, reconsumeTimes) ?? raw;
+      const fits = fitsFrame(reader, marked);
+      return { record: fits ? marked : recordWithBody(marked, Buffer.alloc(0), null), error };
     }
   }
 }

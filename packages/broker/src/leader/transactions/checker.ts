@@ -18,7 +18,6 @@ import {
   recordOfDelivery,
   ZLIB_READER,
   largeMessageLimits,
-  storedBodySizeBytes,
   type BodyReader,
 } from '@raftmq/protocol';
 import { READ_WRITE } from '../../messaging.js';
@@ -36,7 +35,7 @@ import {
   producerGroupOf,
 } from './producers.js';
 import { type TransactionSettings } from './settings.js';
-import { BodyConverter, readsAsStored } from '../common/body-converter.js';
+import { BodyConverter, fitsFrame, readsAsStored } from '../common/body-converter.js';
 import { type LeaderContext } from '../common/context.js';
 
 export interface CheckerOptions extends Omit<LeaderContext, 'settings' | 'probe'> {
@@ -407,6 +406,6 @@ function nextProducer(row: HalfRow, producers: readonly ReachableProducer[]): Re
 
 /** Only an SDK that accepts large frames can have sent a large half message. */
 function grpcReader(half: Buffer): BodyReader {
-  if (storedBodySizeBytes(half) <= PLAIN_READER.frameBytesMax) return PLAIN_READER;
+  if (fitsFrame(PLAIN_READER, half)) return PLAIN_READER;
   return { ...PLAIN_READER, frameBytesMax: largeMessageLimits.frameBytesMax };
 }
