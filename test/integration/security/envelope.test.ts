@@ -38,6 +38,7 @@ const FORGED: Required<Envelope> = {
   popsSingly: true,
   usesTls: true,
   clientType: clientType.LITE_PUSH_CONSUMER,
+  failedReceive: { attemptId: 'forged', pollingMs: 1 },
 };
 const FORGED_RESPONSE: peerProto.ResponseEnvelope = {
   isTransient: true,

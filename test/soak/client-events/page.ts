@@ -93,7 +93,7 @@ const EARLIER_MISSES = [
     'Killed leader',
     'Go SDK',
     '60.1 s',
-    'Probably a lost response. This SDK does not repeat an attempt ID, so a FIFO message in such a response stays invisible for 60 seconds.',
+    'Probably a [lost response](guarantee-conditions.md#lost-responses). This SDK does not repeat an attempt ID, so a message in such a response stays invisible: for 60 seconds if the killed broker had forwarded the request, and for 5 minutes if it led the queue.',
   ],
 ];
 

@@ -97,7 +97,10 @@ export declare namespace peerProto {
     /** The POP consumer must get one message at a time. */ readonly popsSingly: boolean;
     /** The gRPC client that asks for a route or an assignment uses TLS. */ readonly usesTls: boolean;
     /** Of a gRPC client that receives from a LITE topic: a number of apache.rocketmq.v2.ClientType. */ readonly clientType: number;
+    /** Makes a ChangeInvisibleDuration call release the messages of this receive instead of one message. */ readonly failedReceive: FailedReceive | null;
   }
+  /** A ReceiveMessage call of unknown outcome, whose client has got no message. */
+  interface FailedReceive { readonly attemptId: string; readonly pollingMs: number; }
   interface FindProducersRequest {
     /** Full name. */ readonly topic: string;
     readonly countMax: number;

@@ -4,9 +4,12 @@ import {
   consumeLimits,
   decodeChangeInvisibleDurationRequest,
   encodeChangeInvisibleDurationResponse,
+  encodeStatusResponse,
   OK_STATUS,
+  type Resource,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
+import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { groupOfHandle, requireTopic } from './consume-target.js';
 import { unaryMethod } from './pipeline.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
@@ -15,6 +18,7 @@ import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 export function changeInvisibleDuration(services: ApiServices): RawMethod {
   return unaryMethod(services, 'ChangeInvisibleDuration', async (call, bytes) => {
     const request = decodeChangeInvisibleDurationRequest(bytes);
+    if (call.envelope.failedReceive) return returnFailedReceive(services, call, request);
     const topic = topicOf(request.topic, call);
     const group = groupOf(request.group, call);
     const { invisibleMs, suspend } = request;
@@ -42,4 +46,23 @@ export function changeInvisibleDuration(services: ApiServices): RawMethod {
       return encodeChangeInvisibleDurationResponse({ status: OK_STATUS, receiptHandle });
     });
   });
+}
+
+/**
+ * At the leader, releases the messages of the receive that the call's envelope names.
+ * @throws MqError HA_NOT_AVAILABLE on any other replica
+ */
+export async function returnFailedReceive(
+  { messaging, clock }: ApiServices,
+  call: ApiCall,
+  names: { readonly group: Resource; readonly topic: Resource },
+): Promise<Buffer> {
+  await messaging.consumers.returnAttempt({
+    ...call.envelope.failedReceive!,
+    group: groupOf(names.group, call),
+    topic: topicOf(names.topic, call),
+    clientId: call.clientId,
+    ageMs: clock.monotonicMs() - call.receivedAtMs,
+  });
+  return encodeStatusResponse(OK_STATUS);
 }

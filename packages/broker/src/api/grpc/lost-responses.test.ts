@@ -1,10 +1,11 @@
 import { connect as connectHttp2, type ClientHttp2Session } from 'node:http2';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { encodeReceiveMessageRequest } from '@raftmq/protocol';
 import { RpcChannel, RpcServer } from '@raftmq/rpc';
+import { OutcomeUnknown } from '../../leader/common/proposals.js';
 import { ApiFixture } from '../../testing/api-fixture.js';
 import { type ServiceFixture } from '../../testing/service-fixture.js';
 import { receiveMessage } from './receive-message.js';
@@ -65,6 +66,11 @@ class Relay {
   /** Closes what it has connected, as a system does for a process that was killed. */
   hangUp(): void {
     for (const socket of this.#far) socket.end();
+  }
+
+  /** Breaks the connections of the one that connected, without telling the other side. */
+  reset(): void {
+    for (const socket of this.#sockets) if (!this.#far.includes(socket)) socket.destroy();
   }
 
   #close(): void {
@@ -259,6 +265,59 @@ test('messages for a push consumer are released when the forwarding replica is k
   link.hangUp();
   await waitFor(() => lost() > 0, 'the response is counted as lost', WAIT_MS);
   expect(await hiddenMs()).toBeLessThanOrEqual(60_000);
+});
+
+describe('a push consumer whose leader fails after the lease', () => {
+  function failover(): void {
+    store.state.roleChanged({ role: 'follower', term: 5, leaderId: 1, writable: false });
+    store.state.roleChanged({ role: 'leader', term: 6, leaderId: 0, writable: true });
+  }
+
+  /** The next receive gets its lease, and then ends in another way than with its response. */
+  function afterLease(end: () => Promise<never>): void {
+    const { consumers } = store.service;
+    const receive = consumers.receive.bind(consumers);
+    jest.spyOn(consumers, 'receive').mockImplementationOnce((call) => receive(call).then(end));
+  }
+
+  async function pass(durationMs: number): Promise<void> {
+    for (const { clock } of [store, follower]) await clock.advance(durationMs);
+  }
+
+  const passUntil = (condition: () => boolean, what: string): Promise<unknown> =>
+    waitFor(async () => (await pass(1_000), condition()), what, WAIT_MS);
+
+  test('gets the messages at once if the election outlasts its call at a follower', async () => {
+    let hasEnded = false;
+    afterLease(() => new Promise(() => undefined));
+    void poll(ports.follower, request(true, 'once')).then(() => (hasEnded = true));
+    await waitFor(() => store.service.polls.size === 1, 'the poll', WAIT_MS);
+    await store.send('a');
+    await waitFor(() => store.service.probe.messagesDelivered === 1, 'the lease', WAIT_MS);
+    follower.follow(null, 3);
+    link.reset();
+    await passUntil(() => hasEnded, 'the call fails');
+    // The first return finds no leader either.
+    await pass(8_000);
+    failover();
+    follower.follow(1, 6);
+    await passUntil(() => store.service.probe.deliveriesAborted > 0, 'the return');
+    expect(await store.receive({ clientId: 'other' })).toMatchObject([{ body: 'a', attempt: 1 }]);
+  });
+
+  test.each(places)('gets them at once if the %s reports an unknown outcome', async (place) => {
+    await store.send('first');
+    await poll(ports[place], request(true, 'once'));
+    await store.send('a');
+    afterLease(() => {
+      failover();
+      throw new OutcomeUnknown(1);
+    });
+    await poll(ports[place], request(true, 'twice'));
+    await waitFor(() => store.service.probe.deliveriesAborted > 0, 'the return', WAIT_MS);
+    // The listener of the first message may still run.
+    expect(await store.receive({ clientId: 'other' })).toMatchObject([{ body: 'a', attempt: 1 }]);
+  });
 });
 
 /** Makes a call and reads nothing of its response. */

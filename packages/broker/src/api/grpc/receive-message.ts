@@ -1,5 +1,5 @@
 import { shareUserOf } from '@raftmq/auth';
-import { MqError, type WallMs } from '@raftmq/base';
+import { isMqError, MqError, type WallMs } from '@raftmq/base';
 import {
   clientType,
   consumeLimits,
@@ -116,6 +116,7 @@ function receiveFrom(
   const returns = new UndeliveredReturns(services, call, request, group);
   const passing = new ForwardingWriter(writer);
   let code: number = statusCode.OK;
+  let hasMessages = false;
   const here = (): Promise<void> => {
     // The client may hold leases from an earlier leader, even if this poll finds nothing.
     if (checked.autoRenew && call.caller.isChecked && exists(services, checked))
@@ -129,15 +130,19 @@ function receiveFrom(
       const forwarder = call.hops > 0 ? call.context.connection : null;
       const forwardable = forwardableDeliveries(services, forwarder, checked, converted);
       const messages = forwardable instanceof Promise ? await forwardable : forwardable;
+      hasMessages = messages.length > 0;
       code = await deliver(services, call, request, checked, messages, writer, returns);
     });
   };
   return services.forwarder.stream(call, bytes, group, passing, here, isDown).then(
     () => {
       if (passing.handles.length > 0) returns.settle(passing.handles, passing.sent, writer);
+      else if (!hasMessages) returns.withoutMessages(passing.code, checked.pollingMs);
       return code;
     },
     (error: unknown) => {
+      if (!hasMessages && passing.handles.length === 0)
+        returns.withoutMessages(isMqError(error) ? error.status : null, checked.pollingMs);
       // If the outcome is unknown, an empty response would hide a possible delivery.
       if (!isNotAvailable(error) || !(services.draining() || isDown?.() === true)) throw error;
       // After an empty response the client polls again: on a new connection, or another broker group.

@@ -1,15 +1,17 @@
-import { errorText } from '@raftmq/base';
+import { errorTable, errorText, isMqError, sleep } from '@raftmq/base';
 import {
   consumeLimits,
   encodeChangeInvisibleDurationRequest,
   encodeStatusResponse,
   grpcSdk,
   OK_STATUS,
+  peekStatusCode,
   readReceiptHandle,
   type ReceiveMessageRequest,
 } from '@raftmq/protocol';
 import { type StreamWriter } from '@raftmq/rpc';
-import { callOnBehalf, type ApiCall } from '../../cluster/forwarding/api-call.js';
+import { callOnBehalf, withEnvelope, type ApiCall } from '../../cluster/forwarding/api-call.js';
+import { returnFailedReceive } from './change-invisible-duration.js';
 import { methodPath } from './pipeline.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 import { WrappingWriter } from './write-messages.js';
@@ -28,6 +30,10 @@ const CUT_OFF: Return = {
   countsAsAttempt: true,
 };
 const RETURN_TIMEOUT_MS = 5_000;
+const RETURN_PAUSE_MS = 1_000;
+const OUTCOME_UNKNOWN = errorTable.REQUEST_TIMEOUT.status;
+/** After these, a later leader may still accept a return. */
+const NO_LEADER: readonly unknown[] = [errorTable.HA_NOT_AVAILABLE.status, OUTCOME_UNKNOWN];
 
 /**
  * Releases the messages of a ReceiveMessage response that did not reach the client. Runs on the
@@ -63,6 +69,45 @@ export class UndeliveredReturns {
       this.#release(handles.slice(sent), NOT_SENT);
     }
     if (sent > 0) this.#watch(sent < handles.length ? handles.slice(0, sent) : handles, writer);
+  }
+
+  /**
+   * Call if the client got no message. A leader that has failed may still have leased some, and the
+   * next one would renew them for `renewUnseenMs`, unless the SDK repeats its attempt id. Only this
+   * replica knows that no listener has them.
+   * @param code the status of the response
+   */
+  withoutMessages(code: number | null, pollingMs: number): void {
+    const call = this.#call;
+    const { autoRenew, attemptId } = this.#request;
+    if (!autoRenew || attemptId === null || call.hops > 0) return;
+    if (grpcSdk.retriesLostReceives(call)) return;
+    if (code === OUTCOME_UNKNOWN || this.#services.forwarder.wasInterrupted(call))
+      void this.#returnAttempt(withEnvelope(call, { failedReceive: { attemptId, pollingMs } }));
+  }
+
+  /** Waits in the forwarder, whose limit thus applies, until a leader responds or the leases end. */
+  async #returnAttempt(failed: ApiCall): Promise<void> {
+    const services = this.#services;
+    const { clock, forwarder, settings } = services;
+    const { topic, group } = this.#request;
+    const noMessage = { messageId: '', receiptHandle: '', liteTopic: null };
+    const change = { group, topic, ...noMessage, invisibleMs: 0, suspend: true };
+    const bytes = encodeChangeInvisibleDurationRequest(change);
+    const untilMs = clock.monotonicMs() + settings.renewUnseenMs;
+    while (clock.monotonicMs() < untilMs && !services.draining()) {
+      const call = this.#changeOnBehalf(failed);
+      const code = await forwarder
+        .unary(call, bytes, this.#brokerGroup, () => returnFailedReceive(services, call, change))
+        .then(peekStatusCode, (error: unknown) => isMqError(error) && error.status);
+      if (!NO_LEADER.includes(code)) return;
+      await sleep(clock, RETURN_PAUSE_MS);
+    }
+  }
+
+  #changeOnBehalf(call: ApiCall): ApiCall {
+    const deadlineMs = this.#services.clock.wallMs() + RETURN_TIMEOUT_MS;
+    return callOnBehalf(call, methodPath('ChangeInvisibleDuration'), deadlineMs);
   }
 
   /** Watches for a loss after the write: the response may still be buffered or unread. */
@@ -101,9 +146,8 @@ export class UndeliveredReturns {
   }
 
   #release(handles: readonly string[], { invisibleMs, countsAsAttempt }: Return): void {
-    const { clock, forwarder, messaging, logger } = this.#services;
-    const path = methodPath('ChangeInvisibleDuration');
-    const call = callOnBehalf(this.#call, path, clock.wallMs() + RETURN_TIMEOUT_MS);
+    const { forwarder, messaging, logger } = this.#services;
+    const call = this.#changeOnBehalf(this.#call);
     const { topic, group } = this.#request;
     const suspend = !countsAsAttempt;
     for (const receiptHandle of handles) {
@@ -140,8 +184,11 @@ export class ForwardingWriter extends WrappingWriter implements StreamWriter<Buf
   readonly handles: string[] = [];
   /** How many messages were written while the client was connected. */
   sent = 0;
+  /** The status of the response; null before its first part. */
+  code: number | null = null;
 
   write(part: Buffer): boolean {
+    this.code ??= peekStatusCode(part);
     const handle = readReceiptHandle(part);
     if (handle !== null) {
       this.handles.push(handle);

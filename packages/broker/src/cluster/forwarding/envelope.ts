@@ -26,6 +26,7 @@ export const EMPTY_ENVELOPE: Envelope = {
   popsSingly: false,
   usesTls: false,
   clientType: 0,
+  failedReceive: null,
 };
 
 const MESSAGE = 'raftmq.peer.v1.Envelope';

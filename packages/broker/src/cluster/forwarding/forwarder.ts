@@ -122,6 +122,8 @@ export class Forwarder {
   #queuedPolls = 0;
   /** Unary calls that reached a leader without a response: they may have been executed. */
   readonly #lost = new WeakSet<ApiCall>();
+  /** Streaming calls that reached a leader, which then failed before its response. */
+  readonly #interrupted = new WeakSet<ApiCall>();
   /** Calls that a leader has refused, because it has another copy of their user. */
   readonly #disputed = new WeakSet<ApiCall>();
   /** The end of each user's last offset query beyond its share. */
@@ -247,6 +249,11 @@ export class Forwarder {
       if (!isNotAvailable(error)) throw error;
       return this.#holdStream(call, request, group, writer, local, hasMoved);
     });
+  }
+
+  /** Whether a leader may have executed a streaming call without responding to it. */
+  wasInterrupted(call: ApiCall): boolean {
+    return this.#interrupted.has(call);
   }
 
   async #holdStream(
@@ -532,6 +539,7 @@ export class Forwarder {
       return false;
     } catch (error) {
       if (signal.aborted) return true;
+      if (!isRpcError(error) || !error.neverBegun) this.#interrupted.add(call);
       if (wrote) throw isRpcError(error) ? rpcErrorToMqError(error) : error;
       return this.#failed(error, group, entry) !== null;
     } finally {

@@ -413,3 +413,45 @@ describe('a lost response', () => {
     expect(await take('attempt-2')).toMatchObject([{ body: 'low', attempt: 1 }]);
   });
 });
+
+describe.each([false, true])('a receive that has failed with its leader (FIFO: %s)', (fifo) => {
+  const failed = { group: 'g', topic: 'T', clientId: 'client', attemptId: 'a1', pollingMs: 20_000 };
+  const giveBack = (ageMs: number, more = {}): Promise<void> =>
+    fixture.service.consumers.returnAttempt({ ...failed, ageMs, ...more });
+
+  beforeEach(async () => {
+    await fixture.service.metadata.putGroup({ name: 'g', fifo, maxAttempts: 17 });
+    await fixture.send('a', 'b');
+    await poll('client', 'a1');
+    failover();
+  });
+
+  test("returns its messages in order when the client's replica reports it", async () => {
+    await fixture.clock.advance(30_000);
+    await giveBack(30_000);
+    expect(await poll('other', 'b1')).toMatchObject([
+      { body: 'a', attempt: 1 },
+      { body: 'b', attempt: 1 },
+    ]);
+    await giveBack(30_000);
+    expect(await poll('third', 'c1')).toEqual([]);
+  });
+
+  test('leaves a slow listener its messages, although its client polls again', async () => {
+    expect(await poll('client', 'a2')).toEqual([]);
+    await giveBack(0, { attemptId: 'a2' });
+    await giveBack(0, { clientId: 'other' });
+    expect(await waitedMs(UNSEEN_MS - 10_000)).toBe(Infinity);
+  });
+
+  test.each([0, 1])(
+    'keeps the messages of a repeated call, %i failovers before the report',
+    async (failovers) => {
+      await fixture.clock.advance(24_000);
+      expect(await poll('client', 'a1')).toHaveLength(2);
+      if (failovers > 0) failover();
+      await giveBack(24_000);
+      expect(await poll('other', 'b1')).toEqual([]);
+    },
+  );
+});

@@ -1,4 +1,5 @@
 import { assert, MqError, type ShareUser } from '@raftmq/base';
+import { retryTopic } from '@raftmq/protocol';
 import { type LiteService } from '../lite/lite-service.js';
 import {
   notAllowed,
@@ -20,6 +21,7 @@ import { readsLiteTopics, requireLiteStart } from './lite-readers.js';
 import { type Puller } from './puller.js';
 import { type QueueDivision } from './queue-division.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
+import { type FailedAttempt } from './receive-deduplicator.js';
 import { type Receiver } from './receiver.js';
 import { type LeaseRenewer } from './lease-renewer.js';
 import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
@@ -113,6 +115,20 @@ export class ConsumerCalls {
       });
     }
     return messages;
+  }
+
+  /**
+   * Releases the messages of a receive whose client is known to have got none.
+   * @throws MqError HA_NOT_AVAILABLE or REQUEST_TIMEOUT; the call can be repeated
+   */
+  async returnAttempt(attempt: FailedAttempt): Promise<void> {
+    const { leadership, receiver } = this.#options;
+    // The receive may have been served from the retry topic.
+    for (const topic of [attempt.topic, retryTopic(attempt.group)]) {
+      while (receiver.attempts.loaded !== null && leadership.serves) await receiver.attempts.loaded;
+      leadership.requireLeader();
+      await receiver.attempts.failed({ ...attempt, topic });
+    }
   }
 
   /** Sets which lite topics of a topic of type LITE a client takes from. */

@@ -29,8 +29,9 @@ export interface LeaseRenewerOptions extends LeaderContext {
  * also confirms it. A later leader renews an unconfirmed lease only for `renewUnseenMs`. That
  * also applies to a lease from before a divergence, whose acknowledgment may have been lost.
  *
- * Responses lost on a dead connection are not handled here: the code that monitors the response
- * returns its messages, which ends the lease.
+ * That time is the price of not knowing: a client polls again in the same way whether it has got a
+ * response or not, so a shorter one would deliver the messages of a slow listener twice. A replica that
+ * knows more returns the messages, which ends the lease (`api/grpc/undelivered-returns.ts`).
  */
 export class LeaseRenewer {
   readonly #options: LeaseRenewerOptions;

@@ -1,4 +1,4 @@
-import { Slicer, type Steps } from '@raftmq/base';
+import { Slicer, type GroupMs, type Steps } from '@raftmq/base';
 import { defaultRetryPolicy, retryWaitMs } from '@raftmq/protocol';
 import { type DeliveryName } from '../../state/commands/index.js';
 import { type ProposedRecord } from '../common/proposals.js';
@@ -11,6 +11,17 @@ export interface PlacedLease {
   readonly leaseId: number;
 }
 
+/** A receive call that has ended without giving its client a message. */
+export interface FailedAttempt {
+  readonly group: string;
+  readonly topic: string;
+  readonly clientId: string;
+  readonly attemptId: string;
+  readonly pollingMs: number;
+  /** The time since the call reached the client's replica. */
+  readonly ageMs: number;
+}
+
 /** The leases that one receive call was granted. */
 interface Response {
   readonly group: string;
@@ -18,6 +29,8 @@ interface Response {
   readonly firstQueueId: number;
   /** See `ReceiveCall.createdAtMs`; -Infinity for a response of an earlier leader. */
   readonly createdAtMs: number;
+  /** When an earlier leader granted the last of the leases; -Infinity for an own response. */
+  inheritedAtMs: GroupMs;
   /** The number of non-empty responses for this attempt id, including this response. */
   readonly times: number;
   /** The leases that have not been returned. */
@@ -95,16 +108,18 @@ export class ReceiveDeduplicator {
   *#load(): Steps<void> {
     for (const { group, topic, queueId, state } of this.#options.tables.deliveries()) {
       yield;
-      for (const { clientId, leaseId, attemptId } of state.renewable()) {
+      for (const { clientId, leaseId, attemptId, grantedAtMs } of state.renewable()) {
         yield;
         const key = attemptKey({ attemptId, clientId, group, topic });
         if (key === null) continue;
         const place = { queueId, leaseId };
         const known = this.#find(key);
-        if (known !== null) known.leases.push(place);
-        else {
+        if (known !== null) {
+          known.leases.push(place);
+          known.inheritedAtMs = Math.max(known.inheritedAtMs, grantedAtMs);
+        } else {
           const call = { group, topic, firstQueueId: queueId, createdAtMs: -Infinity, times: 1 };
-          this.#put(key, { ...call, leases: [place] });
+          this.#put(key, { ...call, inheritedAtMs: grantedAtMs, leases: [place] });
         }
       }
     }
@@ -153,7 +168,8 @@ export class ReceiveDeduplicator {
       this.#returnMessages(lost, left)?.catch(() => this.returnLater(call, left));
     }
     const times = (lost?.times ?? 0) + 1;
-    this.#put(key, { group, topic, firstQueueId, createdAtMs, times, leases });
+    const inheritedAtMs = -Infinity;
+    this.#put(key, { group, topic, firstQueueId, createdAtMs, inheritedAtMs, times, leases });
   }
 
   /**
@@ -194,11 +210,7 @@ export class ReceiveDeduplicator {
     if (this.#loading !== null) return this.#loaded;
     const open = this.#open.get(key);
     const response = this.#find(key);
-    const lastCreatedAtMs = Math.max(
-      open?.call.createdAtMs ?? -Infinity,
-      response?.createdAtMs ?? -Infinity,
-    );
-    if (lastCreatedAtMs > createdAtMs + ORDERING_TOLERANCE_MS) throw supersededError();
+    if (this.#lastCreatedAtMs(key) > createdAtMs + ORDERING_TOLERANCE_MS) throw supersededError();
     if (open !== undefined) {
       open.call.replaced();
       // If the earlier call was only long polling, `replaced` has already ended it.
@@ -227,6 +239,24 @@ export class ReceiveDeduplicator {
   ended(call: ReceiveCall): Promise<void> | null {
     const response = this.#find(call.attemptKey);
     return response === null ? null : this.#returnMessages(response, response.leases);
+  }
+
+  /**
+   * Returns the messages of a failed call, for a client that may never repeat its attempt id. A client
+   * that has repeated it after a timeout keeps what it got then: that call was created later, and
+   * got its leases after the polling time of the failed one.
+   * @returns null if there are none
+   */
+  failed(attempt: FailedAttempt): Promise<void> | null {
+    const { clock } = this.#options;
+    const { ageMs, pollingMs } = attempt;
+    const key = attemptKey(attempt)!;
+    const response = this.#find(key);
+    if (response === null) return null;
+    const isRepeat =
+      this.#lastCreatedAtMs(key) > clock.monotonicMs() - ageMs + ORDERING_TOLERANCE_MS ||
+      response.inheritedAtMs > clock.wallMs() - ageMs + pollingMs;
+    return isRepeat ? null : this.#returnMessages(response, response.leases);
   }
 
   /** The leases to return: all except those of a FIFO queue that redelivers its batch by itself. */
@@ -280,6 +310,13 @@ export class ReceiveDeduplicator {
     await proposer.propose(records);
     response.leases = response.leases.filter((lease) => !leases.includes(lease));
     probe.deliveriesAborted++;
+  }
+
+  #lastCreatedAtMs(key: string): number {
+    return Math.max(
+      this.#open.get(key)?.call.createdAtMs ?? -Infinity,
+      this.#find(key)?.createdAtMs ?? -Infinity,
+    );
   }
 
   #find(key: string | null): Response | null {
