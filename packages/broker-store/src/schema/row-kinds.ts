@@ -115,6 +115,13 @@ const KINDS = {
     copies: { ...UNMIRRORED, decommission: 'waits: for the backlog of an open lane' },
     share: 'lane_bytes',
   }),
+  lock: kind({
+    description: 'The lock of an orderly remoting consumer on a queue. It expires.',
+    path: ['group', 'queue'],
+    owners: ['group'],
+    copies: OWN,
+    share: 'queue_locks',
+  }),
   'lite-parent': kind({
     description: 'The next ID for a lite topic',
     path: ['topic'],

@@ -73,6 +73,7 @@ import { ReadRules } from './receive/read-rules.js';
 import { Puller } from './receive/puller.js';
 import { QueueSelector } from './send/queue-selector.js';
 import { QueueDivision } from './receive/queue-division.js';
+import { LockKeeper } from './receive/lock-keeper.js';
 import { RetryTopicDrainer } from './receive/retry-topic-drainer.js';
 import { AckBatcher } from './receive/ack-batch.js';
 import { ReceiptCalls } from './receive/receipt-calls.js';
@@ -187,6 +188,7 @@ export class MessagingService implements StateListener {
   /** Also runs on followers. */
   readonly replicaReads: ReplicaReads;
   readonly division: QueueDivision;
+  readonly lockKeeper: LockKeeper;
   /** Followers also track the members that are connected to them. */
   readonly consumerTable: ConsumerTable;
   readonly subscriptions: SubscriptionWatch;
@@ -241,6 +243,7 @@ export class MessagingService implements StateListener {
     this.#offsets = core.offsets;
 
     this.division = groups.division;
+    this.lockKeeper = new LockKeeper({ ...shared, division: groups.division });
     this.subscriptions = groups.subscriptions;
     this.cursors = groups.cursors;
     this.groupOffsets = groups.groupOffsets;

@@ -21,7 +21,7 @@ import {
 import { type FrameContent, type RemotingConnection } from '@raftmq/rpc';
 import { REFUSED_MEMBERS } from '../../leader/consumers/consumer-table.js';
 import { type Membership } from '../../cluster/clients/remoting-clients.js';
-import { type QueueClaim } from '../../cluster/peers/orderly-locks.js';
+import { type QueueClaim } from '../../state/commands/index.js';
 import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
 import { parseSubscription } from './running-info.js';
 import { remotingFilter } from './pull.js';
@@ -267,8 +267,10 @@ function claimOf(
     if (queue.text('brokerName') === brokerName)
       named.set(`${topic}/${queueId}`, { brokerName, queueId, topic });
   }
+  const queues = [...named.keys()];
+  const requestId = request.opaque >>> 0;
   return {
-    claim: { group: body.group(), clientId: body.label('clientId'), queues: [...named.keys()] },
+    claim: { group: body.group(), clientId: body.label('clientId'), queues, requestId },
     named,
   };
 }

@@ -1,20 +1,25 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { ServiceFixture } from '../../testing/service-fixture.js';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { codeOf, ServiceFixture } from '../../testing/service-fixture.js';
+import { Tables } from '../../state/tables/tables.js';
+import { MemoryStateStore } from '../../testing/single-node.js';
 import { OrderlyLocks } from './orderly-locks.js';
 
 let f: ServiceFixture;
 let locks: OrderlyLocks;
 
-beforeEach(async () => {
-  f = await ServiceFixture.start();
+function lead(fixture: ServiceFixture): void {
+  f = fixture;
   const peers = { askOthers: async () => [] };
   locks = new OrderlyLocks({ messaging: f.service, peers, clock: f.clock });
-});
+}
+
+beforeEach(async () => lead(await ServiceFixture.start()));
 afterEach(() => f.service.stop());
 
-const claim = (length: number, clientId = 'c') => ({
+const claim = (length: number, clientId = 'c', requestId = 1) => ({
   group: 'g',
   clientId,
+  requestId,
   queues: Array.from({ length }, (_, i) => `t/${i}`),
 });
 
@@ -79,4 +84,112 @@ test('a group rebalances when a lock that another member has asked for is releas
   await locks.lock(claim(1, 'next'));
   await locks.unlock(claim(1, 'next'));
   expect(rebalanced).toEqual(['g']);
+});
+
+describe('a leader that has only the log', () => {
+  test('renews the lock for its owner, and refuses it to others', async () => {
+    await locks.lock(claim(1), 'a');
+    lead(await f.successor());
+    expect(f.service.consumerTable.lockShares.heldBy('a')).toBe(1);
+    expect(await locks.lock(claim(2, 'next'))).toEqual(['t/1']);
+    expect(await locks.lock(claim(2))).toEqual(['t/0']);
+  });
+
+  test('grants the queue of a dead owner 60 s after its last renewal, and no later', async () => {
+    await locks.lock(claim(1));
+    await f.clock.advance(20_000);
+    await locks.lock(claim(1));
+    const endMs = f.clock.nowMs + 60_000;
+    await f.clock.advance(40_000);
+    lead(await f.successor());
+    await f.clock.advance(endMs - 1 - f.clock.nowMs);
+    expect(await locks.lock(claim(1, 'next'))).toEqual([]);
+    await f.clock.advance(1);
+    expect(await locks.lock(claim(1, 'next'))).toEqual(['t/0']);
+  });
+
+  test('grants a released queue at once', async () => {
+    await locks.lock(claim(2));
+    await locks.unlock(claim(1));
+    lead(await f.successor());
+    expect(await locks.lock(claim(2, 'next'))).toEqual(['t/0']);
+    await locks.unlock(claim(2));
+    expect(await locks.lock(claim(2, 'next'))).toEqual(['t/0', 't/1']);
+  });
+});
+
+test('a leader that cannot commit grants no lock', async () => {
+  f.node.propose = (proposal) => proposal.rejected('lost');
+  expect(await codeOf(locks.lock(claim(1), 'a'))).toBe('HA_NOT_AVAILABLE');
+  expect(f.service.consumerTable.lockShares.heldBy('a')).toBe(0);
+});
+
+test('of two requests in flight, one gets the queue, and the other is told of its release', async () => {
+  const rebalanced: string[] = [];
+  f.service.division.onChange.add((group) => rebalanced.push(group));
+  const both = await Promise.all([locks.lock(claim(1)), locks.lock(claim(1, 'next'))]);
+  expect(both).toEqual([['t/0'], []]);
+  await locks.unlock(claim(1));
+  expect(rebalanced).toEqual(['g']);
+});
+
+test('requests in flight count in the share of their user', async () => {
+  const first = locks.lock(claim(3), 'a');
+  await expect(locks.lock(claim(95_000), 'a')).rejects.toThrow('user a has 3 queue locks');
+  await first;
+});
+
+describe('an unlock that arrives after a later lock of its client', () => {
+  test.each([
+    ['', 2, 3],
+    [', when the request IDs wrap around', 2 ** 32 - 1, 0],
+  ])('is refused, also by the next leader%s', async (_, unlockId, lockId) => {
+    await locks.lock(claim(1, 'c', unlockId - 1));
+    await locks.lock(claim(1, 'c', lockId));
+    lead(await f.successor());
+    // The first lock is repeated too.
+    await locks.lock(claim(1, 'c', unlockId - 1));
+    await expect(locks.unlock(claim(1, 'c', unlockId))).rejects.toThrow('t/0 stays locked');
+    expect(await locks.lock(claim(1, 'next'))).toEqual([]);
+    await locks.unlock(claim(1, 'c', lockId + 1));
+    expect(await locks.lock(claim(1, 'next'))).toEqual(['t/0']);
+  });
+
+  test('is not confused for long with that of a client that has restarted under its ID', async () => {
+    await locks.lock(claim(1, 'c', 5_000));
+    await locks.lock(claim(1, 'c', 1));
+    await f.clock.advance(30_000);
+    await locks.lock(claim(1, 'c', 2));
+    await locks.unlock(claim(1, 'c', 3));
+    expect(await locks.lock(claim(1, 'next'))).toEqual(['t/0']);
+  });
+});
+
+test('expired rows are removed in the same order after a checkpoint', async () => {
+  await locks.lock({ ...claim(300), group: 'later' });
+  await locks.lock(claim(300));
+  await locks.lock({ ...claim(300), group: 'later' });
+  const keysOf = ({ locks: table }: Tables) => [...table.rows()].map(({ key }) => key).sort();
+  const loaded = new Tables(new MemoryStateStore());
+  loaded.load(new Map([...f.state.tables.locks.rows()].map((row) => [row.key, row.encode()])));
+  await f.clock.advance(60_000);
+  await locks.unlock(claim(1, 'other'));
+  loaded.locks.removeExpired(f.clock.wallMs(), 257);
+  expect(keysOf(f.state.tables)).toHaveLength(600 - 257);
+  expect(keysOf(loaded)).toEqual(keysOf(f.state.tables));
+});
+
+test('locks from before an upgrade are not in the log, and last until they are released', async () => {
+  f.service.stop();
+  lead(await ServiceFixture.start({ initialFormatVersion: 11 }));
+  const { lastIndex } = f.node.log;
+  expect(await locks.lock(claim(2))).toHaveLength(2);
+  expect(f.node.log.lastIndex).toBe(lastIndex);
+  await f.service.format.raise(12);
+  expect(await locks.lock(claim(2, 'next'))).toEqual([]);
+  await locks.unlock(claim(1));
+  expect(await locks.lock(claim(2, 'next'))).toEqual(['t/0']);
+  expect(await locks.lock(claim(2))).toEqual(['t/1']);
+  lead(await f.successor());
+  expect(await locks.lock(claim(2, 'third'))).toEqual([]);
 });

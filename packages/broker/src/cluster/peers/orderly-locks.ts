@@ -1,7 +1,8 @@
 import { type peerProto } from '@raftmq/rpc';
 import { type Clock, type ShareUser, within } from '@raftmq/base';
 import { type MessagingService } from '../../leader/messaging-service.js';
-import { type GroupQueue } from '../../messaging.js';
+import { queueOf } from '../../leader/receive/lock-keeper.js';
+import { type QueueClaim } from '../../state/commands/index.js';
 import { type PeerCalls } from './peer-calls.js';
 import {
   LOCK_OWNED_MS,
@@ -9,95 +10,85 @@ import {
   SHORT_WAIT_MS,
 } from '../../leader/consumers/timings.js';
 
-/** Queues that a client wants to lock or unlock. */
-export type QueueClaim = Omit<peerProto.NoteQueueOwnerRequest, 'owns'>;
-
 export const ORDERLY_LOCK_LIMITS = {
   /** How long a lock lasts after its last renewal. */
   ownedMs: LOCK_OWNED_MS,
-  /** How long a response waits for the followers to learn of the decision. */
+  /** Before format version 12: how long a response waits for the followers to learn of it. */
   followerWaitMs: SHORT_WAIT_MS,
 };
 
 interface OrderlyLocksOptions {
-  readonly messaging: Pick<MessagingService, 'consumerTable' | 'division'>;
+  readonly messaging: Pick<MessagingService, 'consumerTable' | 'lockKeeper'>;
   readonly peers: Pick<PeerCalls, 'askOthers'>;
   readonly clock: Clock;
   readonly limits?: typeof ORDERLY_LOCK_LIMITS;
 }
 
 /**
- * Grants the queue locks of orderly remoting consumers (LOCK_BATCH_MQ). The leader informs the
- * followers before it responds, so that locks survive a failover. Locks are in the `ConsumerTable`
- * and not in the Raft log: a replica that was down learns of them at their next renewal.
+ * Grants the queue locks of orderly remoting consumers (LOCK_BATCH_MQ). See ADR 0119.
+ *
+ * Invariant: a client gets a queue only when the previous owner has released it, or can no longer
+ * believe that it holds it. A response therefore waits until its decision is committed.
+ *
+ * Before format version 12, the leader only tells the followers, and a failover can lose a lock.
  */
 export class OrderlyLocks {
-  readonly #options: OrderlyLocksOptions;
+  readonly #options: Required<OrderlyLocksOptions>;
 
   constructor(options: OrderlyLocksOptions) {
-    this.#options = options;
+    this.#options = { limits: ORDERLY_LOCK_LIMITS, ...options };
   }
 
   /**
    * @returns the queues that the client owns now.
-   * @throws MqError TOO_MANY_REQUESTS
+   * @throws MqError TOO_MANY_REQUESTS; see also `LockKeeper.propose`
    */
   async lock(claim: QueueClaim, user: ShareUser = null): Promise<readonly string[]> {
-    const { consumerTable } = this.#options.messaging;
+    const { messaging, limits } = this.#options;
+    const { consumerTable } = messaging;
+    // This saves an entry for each refusal, and respects the locks from before an upgrade.
     const owners = claim.queues.map((name) => consumerTable.lockOwner(queueOf(claim.group, name)));
-    consumerTable.admitLocks(user, owners.filter((owner) => owner === null).length);
-    const queues: string[] = [];
-    for (const [i, name] of claim.queues.entries()) {
-      if ((owners[i] ?? claim.clientId) === claim.clientId) queues.push(name);
-      else consumerTable.lockOf(queueOf(claim.group, name))!.isContended = true;
+    const queues = claim.queues.filter((_, i) => (owners[i] ?? claim.clientId) === claim.clientId);
+    const release = consumerTable.reserveLocks(user, owners.filter((one) => one === null).length);
+    this.#noteRefused(claim, queues);
+    const granted = await this.#decide({ ...claim, queues }, user, limits.ownedMs).finally(release);
+    this.#noteRefused({ ...claim, queues }, granted);
+    return granted;
+  }
+
+  /**
+   * Releases the client's own locks; locks of other clients are kept.
+   * @throws MqError see `LockKeeper.propose`
+   */
+  async unlock(claim: QueueClaim): Promise<void> {
+    await this.#decide(claim, null, 0);
+  }
+
+  /** Applies a decision of a leader that does not write locks to the log. */
+  note({ owns, ...claim }: peerProto.NoteQueueOwnerRequest): void {
+    const { messaging, limits } = this.#options;
+    messaging.lockKeeper.note(claim, null, owns ? limits.ownedMs : 0);
+  }
+
+  #noteRefused({ group, queues }: QueueClaim, granted: readonly string[]): void {
+    if (granted.length === queues.length) return;
+    const own = new Set(granted);
+    for (const name of queues.filter((one) => !own.has(one))) {
+      const lock = this.#options.messaging.consumerTable.lockOf(queueOf(group, name));
+      if (lock !== undefined) lock.isContended = true;
     }
-    await this.#publish({ ...claim, queues, owns: true }, user);
-    return queues;
   }
 
-  /** Releases the client's own locks; locks of other clients are kept. */
-  unlock(claim: QueueClaim): Promise<void> {
-    return this.#publish({ ...claim, owns: false });
-  }
-
-  /** Applies a decision of the leader. */
-  note(
-    { group, clientId, queues, owns }: QueueClaim & { readonly owns: boolean },
-    user: ShareUser = null,
-  ): void {
-    const { messaging, limits = ORDERLY_LOCK_LIMITS } = this.#options;
-    const { consumerTable, division } = messaging;
-    let isAwaited = false;
-    for (const name of queues) {
-      const queue = queueOf(group, name);
-      const lock = consumerTable.lockOf(queue);
-      if (!owns && lock?.clientId !== clientId) continue;
-      division.used(queue);
-      if (owns) consumerTable.lock(queue, clientId, user, limits.ownedMs);
-      else {
-        consumerTable.unlock(queue);
-        division.unlocked(queue);
-        isAwaited ||= lock!.isContended;
-      }
-    }
-    // The Java client 4.9 asks for a refused lock again only at its next rebalance, after up to 20 s.
-    if (isAwaited) division.onChange.emit(group);
-  }
-
-  async #publish(
-    decision: QueueClaim & { readonly owns: boolean },
-    user: ShareUser = null,
-  ): Promise<void> {
-    const { clock, peers, limits = ORDERLY_LOCK_LIMITS } = this.#options;
-    if (decision.queues.length === 0) return;
-    this.note(decision, user);
+  async #decide(claim: QueueClaim, user: ShareUser, ownedMs: number): Promise<readonly string[]> {
+    const { messaging, clock, peers, limits } = this.#options;
+    const { group, clientId, queues } = claim;
+    if (queues.length === 0) return queues;
+    if (messaging.lockKeeper.usesLog) return messaging.lockKeeper.propose(claim, user, ownedMs);
+    messaging.lockKeeper.note(claim, user, ownedMs);
+    const decision = { group, clientId, queues: [...queues], owns: ownedMs > 0 };
     // A slower follower is still informed after the response.
     const informed = peers.askOthers('NoteQueueOwner', decision, REQUEST_TIMEOUT_MS);
     await within(clock, limits.followerWaitMs, informed);
+    return queues;
   }
-}
-
-function queueOf(group: string, name: string): GroupQueue {
-  const [topic = '', queueId] = name.split('/');
-  return { group, topic, queueId: Number(queueId) };
 }

@@ -9,8 +9,8 @@
  * | Is the queue locked?    | `QueueLock`, through `lockOf`             |
  *
  * Every replica has the members that are connected to it. The leader also has those that call it
- * through another replica, and the cursors. It sends locks to the followers. Only stale cursors are
- * written to the log.
+ * through another replica, and the cursors. Only stale cursors are written to the log. The locks
+ * are copies of those in the replicated state; see `LockKeeper`.
  */
 
 import {
@@ -300,8 +300,12 @@ export class ConsumerTable {
     return this.#options.clock.monotonicMs() < lock.ownedUntilMs ? lock.clientId : null;
   }
 
-  /** @throws MqError TOO_MANY_REQUESTS if further locks do not fit */
-  admitLocks(user: ShareUser, count: number): void {
+  /**
+   * Counts further locks while they are being granted.
+   * @returns a function that ends the reservation
+   * @throws MqError TOO_MANY_REQUESTS if they do not fit
+   */
+  reserveLocks(user: ShareUser, count: number): () => void {
     if (count > 0 && this.#locks >= LOCKS_MAX) {
       throw new MqError(
         'TOO_MANY_REQUESTS',
@@ -309,6 +313,8 @@ export class ConsumerTable {
       );
     }
     this.lockShares.check(user, count);
+    this.#countLock({ user }, count);
+    return () => this.#countLock({ user }, -count);
   }
 
   /** Grants or renews a lock for `ownedMs`, even if another client had it. */
@@ -365,7 +371,7 @@ export class ConsumerTable {
     for (const { queues } of this.#groups.get(group)?.locks.values() ?? []) yield* queues.values();
   }
 
-  #countLock({ user }: QueueLock, amount: 1 | -1): void {
+  #countLock({ user }: Pick<QueueLock, 'user'>, amount: number): void {
     this.#locks += amount;
     assert(this.#locks >= 0, 'a queue lock is released once');
     this.lockShares.add(user, amount);

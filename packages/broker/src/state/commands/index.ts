@@ -71,6 +71,7 @@ import {
   type ResetOffsets,
 } from './offsets.js';
 import { correctClockKind, type CorrectClock } from './correct-clock.js';
+import { lockQueuesKind, type LockQueues } from './locks.js';
 import { setFormatKind, type SetFormat } from './set-format.js';
 import { deleteTopicKind, putTopicKind, type DeleteTopic, type PutTopic } from './topics.js';
 import {
@@ -99,6 +100,7 @@ import { trimTopicKind, type TrimTopic } from './trim.js';
 import { countUnreadKind, type CountUnread } from './unread.js';
 
 export { type ApplyContext } from './command-kind.js';
+export { LOCKS_FORMAT_VERSION, type QueueClaim } from './locks.js';
 export { type PutTimer } from './timers.js';
 export { type ChangeInvisibleResult, type DeliveryName, type LeasedOffset } from './delivery.js';
 export { type PlacedQueue, type QueuePlace } from './offsets.js';
@@ -147,6 +149,7 @@ export type Command =
   | OpenQueues
   | DeleteOffsets
   | ChangeLane
+  | LockQueues
   | MarkResent
   | MarkDiscarded
   | AdvanceCopy
@@ -195,6 +198,7 @@ const kinds: Kinds = {
   'open-queues': openQueuesKind,
   'delete-offsets': deleteOffsetsKind,
   'change-lane': changeLaneKind,
+  'lock-queues': lockQueuesKind,
   'mark-resent': markResentKind,
   'mark-discarded': markDiscardedKind,
   'advance-copy': advanceCopyKind,

@@ -86,6 +86,7 @@ describe('the rows that a topic or a consumer group owns', () => {
     ['counted/T', row(1)],
     ['unread/g', row('T', 1, 1)],
     ['lane/g', row('parent', 2, 3, 1, 0, '', 0)],
+    ['lock/g/T/0', row('c', '', 1, 1, 1, 1)],
     ['lite-parent/T', row(LITE_ID + 1)],
     [`lite-topic/T/${LITE_ID}/0`, row('lite', 0, 0)],
     ['lite-client/T/g/c', row(1, LITE_ID)],

@@ -38,6 +38,7 @@ import { DivergencesRow } from './divergences-row.js';
 import { TermsRow } from './terms-row.js';
 import { HalfTable, type HalfRow } from './half-table.js';
 import { LaneTable } from './lane-table.js';
+import { LockTable } from './lock-table.js';
 import { MetadataTable, type RowTracker } from './metadata-table.js';
 import { RetainedOffsetsRow } from './retained-offsets.js';
 import { GroupRow, QueueRow, SharedRow, TopicRow, type Row } from './table-rows.js';
@@ -114,6 +115,7 @@ export class Tables {
   readonly halves: HalfTable;
   readonly deletedUnread: UnreadTable;
   readonly lanes: LaneTable;
+  readonly locks: LockTable;
   readonly archive: ArchiveTable;
   /** Store timestamp of the last entry applied since the start; 0 before the first one. */
   appliedAtMs: GroupMs = 0;
@@ -141,6 +143,7 @@ export class Tables {
     this.metadata = new MetadataTable(tracker);
     this.deletedUnread = new UnreadTable(tracker);
     this.lanes = new LaneTable(tracker);
+    this.locks = new LockTable(tracker);
     this.archive = new ArchiveTable(tracker);
     this.lite = new LiteTable({ ...tracker, touched: (row) => this.touched(row) });
     this.halves = new HalfTable({
@@ -277,6 +280,7 @@ export class Tables {
     this.#dropAll([...row.deliveries.topics()].map(([topic]) => row.deliveries.dropTopic(topic)));
     this.deletedUnread.dropGroup(row.config.name);
     this.lanes.dropGroup(row.config.name);
+    this.locks.dropGroup(row.config.name);
     this.lite.dropGroup(row.config.name);
   }
 
@@ -386,6 +390,7 @@ export class Tables {
     yield* this.retainedOffsets.values();
     yield* this.deletedUnread.rows();
     yield* this.lanes.rows();
+    yield* this.locks.rows();
     yield* this.archive.rows();
     yield* this.metadata.rows();
     yield* this.lite.rows();
@@ -413,6 +418,7 @@ export class Tables {
     for (const keys of keysByRank)
       yield* eachInSteps(keys, (key) => this.#loadRow(key, rows.get(key)!));
     this.halves.loaded();
+    this.locks.loaded();
     for (const topic of this.topics.values()) this.queuesChanged(topic);
   }
 
@@ -499,6 +505,8 @@ export class Tables {
         return this.deletedUnread.load(kind, path[0], row);
       case 'lane':
         return this.lanes.load(path[0], row);
+      case 'lock':
+        return this.locks.load(path[0], path[1], row);
       case 'retained':
         this.retainedOffsets.set(path[0], RetainedOffsetsRow.decode(path[0], row));
         return;
