@@ -101,7 +101,12 @@ const TIMEOUT_MS = 28_000;
 const SMALL_BYTES_MAX = 8 * 1024;
 
 /** The requests of SDKs that write every time, and those whose repetition writes nothing. */
-const CHARGED: readonly string[] = ['ACK_MESSAGE', 'CHANGE_MESSAGE_INVISIBLETIME', 'LOCK_BATCH_MQ', 'UNLOCK_BATCH_MQ'];
+const CHARGED: readonly string[] = [
+  'ACK_MESSAGE',
+  'CHANGE_MESSAGE_INVISIBLETIME',
+  'LOCK_BATCH_MQ',
+  'UNLOCK_BATCH_MQ',
+];
 const IDEMPOTENT: readonly string[] = [
   'UPDATE_CONSUMER_OFFSET',
   'END_TRANSACTION',

@@ -29,6 +29,7 @@ interface OrderlyLocksOptions {
  *
  * Invariant: a client gets a queue only when the previous owner has released it, or can no longer
  * believe that it holds it. A response therefore waits until its decision is committed.
+ * Checked by orderly-locks.test.ts.
  *
  * Before format version 12, the leader only tells the followers, and a failover can lose a lock.
  */
