@@ -77,11 +77,12 @@ export class ListenerLedger {
   /** A new group of this name need not follow the resets of the deleted group. */
   groupDeleted(group: string): void {
     this.#rewound.get(group)?.clear();
-    this.locks.groupDeleted();
+    this.locks.beginEpoch();
   }
 
   /** Called before the log loses its end, which may have acknowledgments and offset resets. */
   beforeRewind(): void {
+    this.locks.beginEpoch();
     const all = [...this.#oracle.topics.values()].flatMap(({ queues }) => queues.flat());
     for (const [group, messages] of this.#onceFinished)
       for (const message of all) if (this.#isFinished(group, message)) messages.add(message);

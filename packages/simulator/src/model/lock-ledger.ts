@@ -5,8 +5,8 @@ export interface GrantedLock {
   /** The consumer group, the topic and the queue ID. */
   readonly queue: string;
   readonly clientId: string;
-  /** See {@link LockLedger.epochOf}. */
-  readonly epoch: string | null;
+  /** {@link LockLedger.epoch} when the consumer asked for the lock. */
+  readonly epoch: number;
   /** False once the lock may have expired at the broker, or the consumer's process has exited. */
   readonly isValid: () => boolean;
 }
@@ -15,23 +15,20 @@ export interface GrantedLock {
 export class LockLedger {
   readonly #violate: Violate;
   readonly #running = new Set<GrantedLock>();
-  #deletedGroups = 0;
+  #epoch = 0;
 
   constructor(violate: Violate) {
     this.#violate = violate;
   }
 
-  /**
-   * Locks are not in the log, so only those of one leader are compared. Deleting a group ends its locks.
-   * @param leaderTerms the terms of all replicas that consider themselves the leader
-   * @returns null if it is unknown which leader has granted a lock
-   */
-  epochOf(leaderTerms: readonly number[]): string | null {
-    return leaderTerms.length === 1 ? `${leaderTerms[0]}/${this.#deletedGroups}` : null;
+  /** Only the locks of one epoch are compared, whichever leaders have granted them. */
+  get epoch(): number {
+    return this.#epoch;
   }
 
-  groupDeleted(): void {
-    this.#deletedGroups++;
+  /** Called when locks are lost: a group is deleted, or the log loses its end. */
+  beginEpoch(): void {
+    this.#epoch++;
   }
 
   listenerStarts(lock: GrantedLock): void {
@@ -39,7 +36,7 @@ export class LockLedger {
     for (const other of this.#running)
       if (!other.isValid()) this.#running.delete(other);
       else if (other.queue === queue && other.clientId !== clientId && other.epoch === epoch)
-        if (epoch !== null && lock.isValid())
+        if (lock.isValid())
           this.#violate(
             'one-listener-per-queue',
             `${clientId} consumes ${queue} while the listener of ${other.clientId} still runs`,

@@ -359,10 +359,10 @@ export class RemotingPushConsumer {
   /** @returns the keys of the queues that are locked; null if the request failed */
   async #lock(queues: readonly Queue[]): Promise<ReadonlySet<string> | null> {
     const { session } = this;
-    const { world } = this.#tools;
+    const { world, watch } = this.#tools;
     // The clocks of the brokers are off by up to 1%.
     const expiresAtMs = world.nowMs + 59 * this.#secondMs;
-    const before = this.#lockEpoch();
+    const { epoch } = watch.listeners.locks;
     const response = await session.request(this.#lockRequest('LOCK_BATCH_MQ', queues));
     if (response?.code !== responseCode.SUCCESS) return null;
     const { lockOKMQSet } = JSON.parse(response.body.toString()) as { lockOKMQSet: Queue[] };
@@ -371,16 +371,10 @@ export class RemotingPushConsumer {
       this.#locks.set(key, {
         queue: `${this.#group.config.name} ${key}`,
         clientId: session.clientId,
-        epoch: this.#lockEpoch() === before ? before : null,
+        epoch,
         isValid: () => world.nowMs < expiresAtMs && !session.isClosed,
       });
     return keys;
-  }
-
-  #lockEpoch(): string | null {
-    const { nodes, watch } = this.#tools;
-    const leaders = nodes.filter(({ role }) => role.writable);
-    return watch.listeners.locks.epochOf(leaders.map(({ role }) => role.term));
   }
 
   #lockRequest(name: 'LOCK_BATCH_MQ' | 'UNLOCK_BATCH_MQ', queues: readonly Queue[]): FrameContent {

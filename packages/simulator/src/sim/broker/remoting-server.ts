@@ -1,5 +1,11 @@
 import { isDeepStrictEqual } from 'node:util';
-import { defaultsOf, Lifecycle, type CancelSignal, type Logger } from '@raftmq/base';
+import {
+  defaultsOf,
+  FORMAT_VERSION_MAX,
+  Lifecycle,
+  type CancelSignal,
+  type Logger,
+} from '@raftmq/base';
 import {
   brokerSettings,
   INTERNAL_CALLER,
@@ -125,6 +131,20 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
     const reconnectMs = Math.ceil((member.reconnectMs * secondMs) / 1_000);
     addLost(isSteady ? member : { ...member, reconnectMs });
   };
+  const orderlyLocks = new OrderlyLocks({
+    messaging,
+    peers: apis.peers,
+    clock,
+    // A second of the simulated clients lasts `secondMs`.
+    limits: {
+      ownedMs: ORDERLY_LOCK_LIMITS.ownedMs / (1_000 / secondMs),
+      followerWaitMs: ORDERLY_LOCK_LIMITS.followerWaitMs / (1_000 / secondMs),
+    },
+  });
+  // A single simulated broker group starts without a format version.
+  const lock = orderlyLocks.lock.bind(orderlyLocks);
+  orderlyLocks.lock = (...request) =>
+    messaging.format.raise(FORMAT_VERSION_MAX).then(() => lock(...request));
   const audit = new LeaderAudit(world, parts, driver);
   const api = new RemotingApi({
     ...apis,
@@ -147,16 +167,7 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
       clock,
       settings,
     }),
-    orderlyLocks: new OrderlyLocks({
-      messaging,
-      peers: apis.peers,
-      clock,
-      // A second of the simulated clients lasts `secondMs`.
-      limits: {
-        ownedMs: ORDERLY_LOCK_LIMITS.ownedMs / (1_000 / secondMs),
-        followerWaitMs: ORDERLY_LOCK_LIMITS.followerWaitMs / (1_000 / secondMs),
-      },
-    }),
+    orderlyLocks,
     storeHost: () => UNKNOWN_HOST,
     delayLevelsMs: [1, 2, 3, 5, 10].map((seconds) => Math.round(seconds * secondMs)),
     hint: () => '',
