@@ -20,3 +20,29 @@ test('a topic created on demand is spread like any other', async () => {
   };
   expect(await queuesOf('Fresh')).toEqual(await queuesOf('Made'));
 });
+
+test.each(['on demand', 'by an operator'])(
+  'routes have both broker groups of a topic that was queried before it was created %s',
+  async (how) => {
+    const settings = { autoCreateTopic: how === 'on demand', routeCacheMs: 60_000 };
+    const cluster = await startCluster({ groups: 2, replicas: 3, settings });
+    const follower = cluster.grpc(await cluster.follower());
+    const groupsIn = (route: unknown): string[] =>
+      [...new Set(JSON.stringify(route).match(/broker-[ab]/g))].sort();
+    const ask = async (method: 'QueryRoute' | 'QueryAssignment'): Promise<string[]> => {
+      const call = follower.open(method, { topic: { name: 'Fresh' }, group: { name: 'readers' } });
+      await call.first;
+      return groupsIn(call.responses[0]);
+    };
+    expect(await ask('QueryAssignment')).toEqual([]);
+    if (!settings.autoCreateTopic) await cluster.run('topic', 'create', 'Fresh');
+    for (const method of ['QueryRoute', 'QueryRoute', 'QueryAssignment'] as const)
+      expect(await ask(method)).toEqual(['broker-a', 'broker-b']);
+    const namesrv = cluster.remoting(cluster.nameserver);
+    await cluster.eventually(
+      'the remoting route has both',
+      async () =>
+        groupsIn(await namesrv.json('GET_ROUTEINFO_BY_TOPIC', { topic: 'Fresh' })).length === 2,
+    );
+  },
+);

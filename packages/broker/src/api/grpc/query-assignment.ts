@@ -29,12 +29,12 @@ export function queryAssignment(services: ApiServices): RawMethod {
       if (queues.length === 0) throw new MqError('FORBIDDEN', 'no readable queue');
       return encodeQueryAssignmentResponse({ status: OK_STATUS, queues });
     };
-    const groups = await services.directory.groupsOf(name);
+    const groups = await services.directory.routeOf(name);
     if (groups.length > 0) return respond(groups);
     return services.forwarder.unary(withTlsUse(call), request, services.ownGroup, async () => {
-      const own = services.directory.own(name);
-      if (own === null) throw topicNotFound(name);
-      return respond([own]);
+      const found = await services.directory.routeOf(name);
+      if (found.length === 0) throw topicNotFound(name);
+      return respond(found);
     });
   });
 }

@@ -35,7 +35,7 @@ export function queryRoute(services: ApiServices): RawMethod {
       const queues = routeQueues(topic, withSharedWrites(call, shown), addressFormOf(call));
       return encodeQueryRouteResponse({ status: OK_STATUS, queues });
     };
-    const groups = await services.directory.groupsOf(name);
+    const groups = await services.directory.routeOf(name);
     const { role, metadata } = services.messaging;
     // A follower may learn of a new topic after the NameServers, and would omit its own broker
     // group.
@@ -49,7 +49,7 @@ export function queryRoute(services: ApiServices): RawMethod {
       // A user who may only look at topics creates none.
       if (groups.length === 0 && call.caller.may(onTopic(name, 'Pub', 'Sub', 'Create')))
         await createOnDemand(services, call.caller, name, 'NORMAL');
-      const created = await services.directory.groupsOf(name);
+      const created = await services.directory.routeOf(name);
       if (created.length === 0) throw topicNotFound(name);
       return respond(created);
     });

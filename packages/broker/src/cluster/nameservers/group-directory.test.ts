@@ -242,6 +242,124 @@ describe('the groups of a topic', () => {
   });
 });
 
+describe('the route of a topic that two broker groups have', () => {
+  const BOTH = ['broker-a', 'broker-b'];
+  const replicas = [{ nodeId: 0, host: '10.1.0.0', port: 80 }];
+  const never = (): Promise<never> => new Promise(() => undefined);
+  let registered: RemoteGroupRoute[];
+  let clusterQueries: number;
+
+  /** The names in a route, or null if it takes more than `waitMs`. */
+  async function routed(waitMs = 0): Promise<string[] | null> {
+    let found: string[] | null = null;
+    void api.services.directory.routeOf('orders').then((groups) => {
+      found = groups.map(({ group }) => group);
+    });
+    await settle();
+    for (let ms = 0; ms < waitMs; ms += 20) await api.clock.advance(20);
+    await settle();
+    return found;
+  }
+
+  function create(brokerGroups: string[] | null = null): void {
+    const topic = { name: 'orders', type: 'NORMAL', queues: 2, permission: 6 } as const;
+    if (brokerGroups === null) api.addTopic(topic);
+    jest.spyOn(api.messaging.metadata, 'clusterTopic').mockReturnValue({ topic, brokerGroups });
+  }
+
+  /** Lets the NameServers omit broker-b for so long that it counts as down. */
+  async function loseGroup(): Promise<void> {
+    create();
+    await routed();
+    await api.clock.advance(40_000);
+    await names();
+    await settle();
+    expect(await routed()).toEqual(['broker-a']);
+  }
+
+  beforeEach(async () => {
+    await make();
+    respond = () => Promise.resolve([]);
+    registered = [];
+    clusterQueries = 0;
+    Object.assign(api.services.nameservers!, {
+      cluster: () => (clusterQueries++, Promise.resolve(registered)),
+    });
+    const groups = BOTH.map((name) => ({ name, replicas }));
+    jest.spyOn(api.messaging.metadata, 'brokerGroups').mockReturnValue(groups);
+    jest.spyOn(api.messaging.metadata, 'otherMembers').mockReturnValue(groups.slice(1));
+  });
+
+  it.each([
+    ['know it', () => Promise.resolve([route('broker-b', 0)]), 0],
+    ['do not know it yet', () => Promise.resolve([]), 0],
+    ['are down', () => Promise.reject(new Error('gone')), 0],
+    ['hang', never, 500],
+  ])('has both after a query before its creation, if the NameServers %s', async (_, after, ms) => {
+    expect(await routed()).toEqual([]);
+    create();
+    respond = after;
+    expect(await routed(ms)).toEqual(BOTH);
+    expect([await routed(), await names(), queried.length]).toEqual([BOTH, BOTH, 2]);
+  });
+
+  it('has both if the NameServers were down at the first query', async () => {
+    create();
+    respond = () => Promise.reject(new Error('gone'));
+    expect(await routed()).toEqual(BOTH);
+  });
+
+  it('has a broker group that has returned at the first query', async () => {
+    await loseGroup();
+    await api.clock.advance(300);
+    respond = () => Promise.resolve([route('broker-b', 0)]);
+    expect(await routed()).toEqual(BOTH);
+  });
+
+  it.each([
+    ['has a broker group with a leader', 0, BOTH],
+    ['omits a broker group without a leader', -1, ['broker-a']],
+  ])('%s that has yet to register the topic', async (_, leaderId, expected) => {
+    await loseGroup();
+    await api.clock.advance(5_000);
+    registered = [{ ...route('broker-b', leaderId), topic: null }];
+    expect(await routed()).toEqual(expected);
+  });
+
+  it('waits for this broker group, if the other one has created it first', async () => {
+    respond = () => Promise.resolve([route('broker-b', 0)]);
+    api.clock.setTimer(100, () => create());
+    expect(await routed(120)).toEqual(BOTH);
+  });
+
+  it('waits no longer than 500 ms for that, and not for a topic of the other one alone', async () => {
+    respond = () => Promise.resolve([route('broker-b', 0)]);
+    expect(await routed(500)).toEqual(['broker-b']);
+    create(['broker-b']);
+    expect(await routed()).toEqual(['broker-b']);
+  });
+
+  it('waits at most 500 ms while a broker group is down and the NameServers hang', async () => {
+    await loseGroup();
+    await api.clock.advance(300);
+    respond = never;
+    expect([await routed(500), await routed(500)]).toEqual([['broker-a'], ['broker-a']]);
+    // Sends and receives do not wait.
+    expect(await names()).toEqual(['broker-a']);
+  });
+
+  it.each([
+    ['is unknown', routed],
+    ['lacks a broker group that is down', loseGroup],
+  ])('is looked up at most four times a second while it %s', async (_, prepare) => {
+    await prepare();
+    [queried, clusterQueries] = [[], 0];
+    for (let i = 0; i < 100; i++) await Promise.all([routed(), routed(), routed(20)]);
+    expect(queried.length).toBeLessThanOrEqual(8);
+    expect(clusterQueries).toBe(0);
+  });
+});
+
 describe('leaders', () => {
   it('of this group come from its Raft state; the last known leader stays first in routes', async () => {
     await make();

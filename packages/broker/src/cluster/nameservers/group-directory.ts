@@ -4,6 +4,8 @@ import {
   LogRateLimiter,
   tryParseHostPort,
   BoundedMap,
+  sleep,
+  within,
   type Clock,
   type HostPort,
   type Logger,
@@ -11,6 +13,7 @@ import {
 import {
   grpcSdk,
   internalAddressOf,
+  isGroupTopic,
   parseTopicType,
   type NameserverClient,
   type TopicType,
@@ -18,6 +21,7 @@ import {
 import { type RoleStatus } from '@raftmq/raft';
 import { type ReplicaAddress, type TopicConfig } from '../../messaging.js';
 import { type TopicsAndGroups } from '../../leader/metadata/topics-and-groups.js';
+import { getOrInsert } from '../../leader/common/maps.js';
 import { isAmong } from './addresses.js';
 import { HostNames } from './host-names.js';
 
@@ -90,11 +94,16 @@ interface CachedRoute {
   pending: Promise<void> | null;
   /** The topic's owners at the time of the fetch; undefined until the first fetch has ended. */
   owners?: readonly string[] | null;
+  /** The topic's record in the cluster's metadata when `groups` was last compared with it. */
+  record?: object | null;
 }
 
 const CACHED_TOPICS_MAX = 10_000;
 /** An unknown topic is cached only briefly, because it may be being created. */
 const UNKNOWN_TOPIC_CACHE_MS = 250;
+/** How long a route that lacks a broker group waits for the NameServers, or for this replica's log. */
+const INCOMPLETE_WAIT_MS = 500;
+const RECHECK_MS = 20;
 const GROUP_REFRESH_PAUSE_MS = 200;
 /** Brokers register at a NameServer within seconds of its start; one that does not is down. */
 const MISSING_KEPT_MS = 30_000;
@@ -290,8 +299,8 @@ export class GroupDirectory {
 
   /**
    * All groups that have the topic, ascending by name; none when it is unknown. Other groups come
-   * from a cache that is refreshed in the background; only a topic asked for the first time waits
-   * for the NameServer.
+   * from a cache that is refreshed in the background; only a topic that is new to the cache, or new
+   * at a broker group, waits for the NameServer.
    */
   async groupsOf(topicName: string): Promise<readonly TopicGroup[]> {
     const own = this.own(topicName);
@@ -309,6 +318,52 @@ export class GroupDirectory {
         : { ...one, topic: { ...one.topic, permission } };
     });
     return groups.length < 2 ? groups : [...groups].sort((a, b) => (a.group < b.group ? -1 : 1));
+  }
+
+  /**
+   * Like {@link groupsOf}, for the route of a client, which may never ask again. Waits briefly for a
+   * broker group that has returned, and for this one while the topic is being created.
+   */
+  async routeOf(topicName: string): Promise<readonly TopicGroup[]> {
+    const { clock } = this.#options;
+    const cached = this.#routes.get(topicName);
+    const isOld = clock.monotonicMs() > (cached?.fetchedAtMs ?? Infinity) + UNKNOWN_TOPIC_CACHE_MS;
+    if (isOld && cached?.owners !== undefined) await this.#complete(topicName, cached);
+    const groups = await this.groupsOf(topicName);
+    const isHere = groups.some(({ group }) => group === this.#options.ownGroup);
+    if (groups.length === 0 || isHere) return groups;
+    const endMs = clock.monotonicMs() + INCOMPLETE_WAIT_MS;
+    while (this.#awaitsTopic(topicName) && clock.monotonicMs() < endMs) await sleep(clock, RECHECK_MS);
+    return this.groupsOf(topicName);
+  }
+
+  /** Whether this broker group may be about to get a topic that another one has. */
+  #awaitsTopic(topicName: string): boolean {
+    const { metadata, ownGroup } = this.#options;
+    if (metadata.topic(topicName) !== null || isGroupTopic(topicName)) return false;
+    if (metadata.otherMembers().length === 0 || metadata.brokerGroupState(ownGroup) !== 'active')
+      return false;
+    return metadata.clusterTopic(topicName)?.brokerGroups?.includes(ownGroup) ?? true;
+  }
+
+  /** Whether the cluster's metadata gives the topic to another broker group that is not in `groups`. */
+  #lacksGroup(topicName: string, groups: readonly TopicGroup[]): boolean {
+    const { metadata } = this.#options;
+    const known = metadata.clusterTopic(topicName);
+    if (known === null) return false;
+    const isAbsent = (name: string): boolean => !groups.some(({ group }) => group === name);
+    return metadata
+      .otherMembers()
+      .some(({ name }) => (known.brokerGroups?.includes(name) ?? true) && isAbsent(name));
+  }
+
+  /** Refreshes a route that lacks a broker group. Without a timely response, the metadata decides. */
+  async #complete(topicName: string, entry: CachedRoute): Promise<void> {
+    const { clock, metadata } = this.#options;
+    if (this.#lacksGroup(topicName, entry.groups)) {
+      await within(clock, INCOMPLETE_WAIT_MS, this.#refresh(topicName));
+      this.#addUnnamed(topicName, entry);
+    } else entry.record = metadata.clusterTopic(topicName);
   }
 
   /** The member groups that have a topic, but are not in its route, usually because they are down. */
@@ -364,6 +419,9 @@ export class GroupDirectory {
       return this.#routes.get(topicName)?.groups ?? [];
     }
     if (hasMoved || ageMs > this.#options.cacheMs) void this.#refresh(topicName);
+    // The route is from before the topic was created or changed.
+    if (cached.record !== this.#options.metadata.clusterTopic(topicName))
+      await this.#complete(topicName, cached);
     return cached.groups;
   }
 
@@ -387,8 +445,21 @@ export class GroupDirectory {
       this.#missingSinceMs.delete(group.group);
       this.#checkAddresses(group);
     }
-    entry.groups = [...named, ...this.#unnamed(topicName, named)];
+    const nowMs = this.#options.clock.monotonicMs();
+    const unnamed = this.#unnamed(topicName, named);
+    for (const { group } of unnamed) getOrInsert(this.#missingSinceMs, group, () => nowMs);
+    this.#store(topicName, entry, [...named, ...unnamed]);
     for (const group of entry.groups) this.#others.set(group.group, group);
+  }
+
+  #addUnnamed(topicName: string, entry: CachedRoute): void {
+    this.#store(topicName, entry, [...entry.groups, ...this.#unnamed(topicName, entry.groups)]);
+  }
+
+  #store(topicName: string, entry: CachedRoute, groups: readonly TopicGroup[]): void {
+    entry.groups = groups;
+    entry.record = this.#options.metadata.clusterTopic(topicName);
+    for (const group of groups) if (!this.knows(group.group)) this.#others.set(group.group, group);
   }
 
   #noteAddresses(route: Omit<RemoteGroupRoute, 'topic'>): void {
@@ -403,22 +474,32 @@ export class GroupDirectory {
    * unknown group, because an unknown replica may be down for long.
    */
   async #fetchMissingAddresses(): Promise<void> {
-    const { metadata, ownGroup, clock, cacheMs } = this.#options;
+    const { metadata, ownGroup } = this.#options;
     const others = metadata.brokerGroups().filter(({ name }) => name !== ownGroup);
     const isComplete = others.every(({ name, replicas }) => {
       const known = this.#addresses.get(name)?.internal ?? [];
       return replicas.every((one) => known.some(({ nodeId }) => nodeId === one.nodeId));
     });
     if (isComplete) return;
+    const fetched = this.#fetchCluster();
+    if (others.some(({ name }) => !this.#addresses.has(name))) await fetched;
+  }
+
+  /** Asks for all registered broker groups, at most once per `cacheMs`. */
+  #fetchCluster(): Promise<void> {
+    const { clock, cacheMs } = this.#options;
     if (clock.monotonicMs() - this.#addressFetch.atMs >= cacheMs)
       this.#addressFetch = { atMs: clock.monotonicMs(), done: this.#fetchAddresses() };
-    if (others.some(({ name }) => !this.#addresses.has(name))) await this.#addressFetch.done;
+    return this.#addressFetch.done;
   }
 
   async #fetchAddresses(): Promise<void> {
     const { nameservers, logger } = this.#options;
     try {
-      for (const route of (await nameservers?.cluster()) ?? []) this.#noteAddresses(route);
+      for (const route of (await nameservers?.cluster()) ?? []) {
+        this.#noteAddresses(route);
+        if (route.leaderId >= 0) this.#missingSinceMs.delete(route.brokerGroup);
+      }
     } catch (error) {
       logger.debug({ error: errorText(error) }, 'address lookup failed');
     }
@@ -453,11 +534,7 @@ export class GroupDirectory {
         return replicas === undefined ? [] : { ...group, replicas };
       })
       .filter(({ name }) => !isNamed.has(name) && (known.brokerGroups?.includes(name) ?? true))
-      .filter(({ name }) => {
-        const sinceMs = this.#missingSinceMs.get(name) ?? nowMs;
-        this.#missingSinceMs.set(name, sinceMs);
-        return nowMs - sinceMs < MISSING_KEPT_MS;
-      });
+      .filter(({ name }) => nowMs - (this.#missingSinceMs.get(name) ?? nowMs) < MISSING_KEPT_MS);
     for (const { name, replicas } of missing) {
       const advertised = this.#addresses.get(name)?.advertised ?? replicas;
       this.#addresses.set(name, { internal: replicas, advertised });
@@ -466,7 +543,7 @@ export class GroupDirectory {
       group: name,
       leaderId: this.#others.get(name)?.leaderId ?? replicas[0]?.nodeId ?? null,
       // The metadata has only the internal addresses.
-      replicas: withAddressesOf(this.#others.get(name)?.replicas, replicas),
+      replicas: withAddressesOf(this.#addresses.get(name)?.advertised, replicas),
       topic: known.topic,
       readQueues: known.topic.queues,
     }));
@@ -482,9 +559,16 @@ export class GroupDirectory {
     entry.pending = lookup(topicName)
       .then((routes) => this.#take(topicName, entry, routes))
       .then(() => this.#fetchMissingAddresses())
+      .then(async () => {
+        // A broker group that counts as down may be running, and only have yet to register the topic.
+        if (!this.#lacksGroup(topicName, entry.groups)) return;
+        await this.#fetchCluster();
+        this.#addUnnamed(topicName, entry);
+      })
       .catch((error: unknown) => {
         // Old routes stay in use: a cluster lives on without its NameServers.
         logger.debug({ topic: topicName, error: errorText(error) }, 'route lookup failed');
+        this.#addUnnamed(topicName, entry);
       })
       .finally(() => {
         entry.fetchedAtMs = clock.monotonicMs();
