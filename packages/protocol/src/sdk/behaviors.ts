@@ -128,6 +128,7 @@ export const grpcSdk = {
 } as const;
 
 /** The version codes of RocketMQ releases in remoting frames. */
+const V4_0_0 = 212;
 const V4_9_3 = 399;
 const V4_9_4 = 401;
 const V4_9_8 = 409;
@@ -149,6 +150,12 @@ export const remotingSdk = {
   rebalanceIntervalMs: 20_000,
   /** Sends each route query to the next NameServer. */
   rotatesNameServers: only('GO'),
+  /**
+   * Is known to respond to the requests of a broker. `ali-ons` responds to none, and calls itself a
+   * Java client of release 3.
+   */
+  respondsToBroker: ({ language, version }: Client & { readonly version: number }): boolean =>
+    language === 'GO' || (language === 'JAVA' && version >= V4_0_0),
   /** Takes any response to a send-back for success. Only a timeout makes it keep the message. */
   ignoresSendBackErrors: only('GO'),
   /** What it can decompress. */

@@ -1,5 +1,5 @@
 import { sleep, type CancelTimer, type Clock } from '@raftmq/base';
-import { offsetTableBody, requestCode } from '@raftmq/protocol';
+import { offsetTableBody, remotingSdk, requestCode } from '@raftmq/protocol';
 import { encodeFrame, type FrameContent } from '@raftmq/rpc';
 import { type ReachableClient, type RemotingFinder } from '../../cluster/peers/remoting-finder.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
@@ -81,10 +81,15 @@ export class ResetNotifier {
           code: requestCode.GET_CONSUMER_RUNNING_INFO,
           fields: { consumerGroup: '-', clientId: member.clientId },
         });
+        // A client that may never respond shows with its pulls that it has moved.
+        const mustRespond = remotingSdk.respondsToBroker(member);
+        const hasMoved = (): boolean => !mustRespond && !offsets.isOutdated({ group, topic }, member);
         // It is faster for a consumer to learn of the reset from a pull.
-        if (isWaiting(member)) await sleep(clock, SHORT_WAIT_MS);
+        if (mustRespond ? isWaiting(member) : !hasMoved()) await sleep(clock, SHORT_WAIT_MS);
+        if (hasMoved()) return [];
         const isSent = await this.#send(member, topic, 0);
-        return isSent && (await probe) && !isWaiting(member) ? [] : [member.clientId];
+        const isTold = isSent && (await probe) && !isWaiting(member);
+        return isTold || hasMoved() ? [] : [member.clientId];
       }),
     );
     return { queues, unreachedClients: unreached.flat().sort() };

@@ -20,6 +20,7 @@ export type ClientKind =
 export interface PullClient {
   /** '' until the client's replica has received its heartbeat. */
   readonly clientId: string;
+  /** Begins with `host:port` of the client, also for a forwarded request. '' for gRPC. */
   readonly connectionId: string;
   readonly kind: ClientKind;
   /** The user for whose share its cursors count. */
@@ -49,6 +50,12 @@ export function isBroadcasting(kind: ClientKind): boolean {
 /** Whether the client's heartbeat could tell more. */
 export function isAnonymous(kind: ClientKind): boolean {
   return kind === 'unknown' || kind === 'tool';
+}
+
+/** Whether two connections come from one IP address. */
+export function isSameHost(connectionId: string, otherId: string): boolean {
+  const hostOf = (id: string): string => id.slice(0, id.lastIndexOf(':') + 1);
+  return hostOf(connectionId) !== '' && hostOf(connectionId) === hostOf(otherId);
 }
 
 export function grpcClient(clientId: string, user: ShareUser = null): PullClient {

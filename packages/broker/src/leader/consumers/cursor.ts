@@ -1,5 +1,6 @@
 import { assert, BoundedMap, type ShareUser, type GroupMs } from '@raftmq/base';
 import { isBroadcasting, type ClientKind } from './client-kind.js';
+import { type ServedRanges } from './served-ranges.js';
 
 /** For each group and topic. A consumer that is evicted gets messages again after a failover. */
 const VERIFIED_CONSUMERS_MAX = 1_000;
@@ -36,6 +37,8 @@ export class Cursor {
   kind: ClientKind;
   /** Whether the cursor's key is a client id. Before a heartbeat, it is a connection id. */
   hasClientId = false;
+  /** The connection of its last pull from this leader. */
+  connectionId = '';
   /** The user for whose share the cursor counts. */
   user: ShareUser = null;
   /** Whether the consumer got its offset from this leader. An orderly one locks the queue first. */
@@ -114,6 +117,8 @@ export class TopicCursors {
   stored: StoredCursors | null = null;
   /** The offset of the last reset, by queue id. */
   readonly resetOffsets = new Map<number, number>();
+  /** By queue id, while a change is recent. A new leader starts with none. */
+  readonly served = new Map<number, ServedRanges>();
   /** By client id and queue id: the time of the last divergence that the consumer has followed. */
   readonly verified = new BoundedMap<string, Map<number, number>>(VERIFIED_CONSUMERS_MAX);
   /** The topic was deleted while the group read it, so the group reads all of its successor. */

@@ -328,6 +328,92 @@ describe.each([
     expect([commitOverGrpc(3), await setByTool(3)]).toEqual([true, true]);
   });
 
+  describe('a commit on another connection than the pulls', () => {
+    const VIP: PullClient = { clientId: '', connectionId: 'host:2/x', kind: 'unknown' };
+    const ANONYMOUS_DRIVER: PullClient = { ...VIP, connectionId: 'driver:1/x' };
+    const DRIVER: PullClient = { ...ANONYMOUS_DRIVER, clientId: 'd', kind: 'clustering-pull' };
+    const EXECUTOR: PullClient = { clientId: 'e', connectionId: 'e:1/x', kind: 'clustering-pull' };
+    const commit = (client: PullClient, offset: number): Promise<boolean> =>
+      a.service.clientManagedOffsets.commit(QUEUE, offset, client, () => Promise.resolve(true));
+    const committed = (): Promise<number | null> => a.service.consumers.committedOffset(QUEUE);
+
+    test.each([DRIVER, ANONYMOUS_DRIVER, TOOL])(
+      'by a $kind client that ran before is valid for what its group was served since',
+      async (driver) => {
+        await pull({ ...EXECUTOR, clientId: 'old', connectionId: 'old:1/x' }, 0);
+        expect(await commit(driver, 2)).toBe(true);
+        await change();
+        expect(await commit(driver, 2)).toBe(false);
+        await pull({ ...BROADCASTING, clientId: 'b', connectionId: 'b:1/x' }, 0);
+        expect(await commit(driver, 2)).toBe(false);
+        await pull(EXECUTOR, 0);
+        await a.send('x');
+        expect([await commit(driver, 4), await commit(driver, 3)]).toEqual([false, true]);
+        expect([await commit(driver, 2), await committed()]).toEqual([false, 3]);
+      },
+    );
+
+    test('is not valid for a message that the pulls have skipped', async () => {
+      await change();
+      await pull(EXECUTOR, 2);
+      expect([await commit(DRIVER, 2), commitOverGrpc(2)]).toEqual([false, false]);
+      expect([commitOverGrpc(3), await commit(DRIVER, 3)]).toEqual([true, true]);
+    });
+
+    test.each([
+      ['another change', change],
+      ['a failover', failOver],
+    ])('needs a new pull after %s', async (_, event) => {
+      await change();
+      await pull(EXECUTOR, 0);
+      await event();
+      expect(await commit(DRIVER, 3)).toBe(false);
+      await pull({ ...EXECUTOR, clientId: 'f', connectionId: 'f:1/x' }, 0);
+      expect(await commit(DRIVER, 3)).toBe(true);
+    });
+
+    test.each([PUSH, LITE_PULL])(
+      'is refused for an outdated $kind member, also at the VIP port, until it has moved',
+      async (member) => {
+        await pull(member, 0);
+        await commit(VIP, 1);
+        await change();
+        a.service.consumerTable.seen('a', 'g');
+        await pull(EXECUTOR, 0);
+        expect([await commit(member, 3), await commit(VIP, 3)]).toEqual([false, false]);
+        expect([await pull(member, 3), await pull(member, 0)]).toEqual([
+          'moved to 0',
+          expect.stringMatching(/^(abc|def)$/),
+        ]);
+        expect([await commit(VIP, 3), await committed()]).toEqual([true, 3]);
+      },
+    );
+
+    test('is refused for a push consumer that has not pulled', async () => {
+      await change();
+      await pull(EXECUTOR, 0);
+      expect(await commit(PUSH, 3)).toBe(false);
+    });
+
+    test('is not refused because of a consumer of its host that has left', async () => {
+      await pull(LITE_PULL, 0);
+      a.service.consumerTable.remove('a', 'g');
+      await change();
+      await pull(EXECUTOR, 0);
+      expect(await commit(VIP, 3)).toBe(true);
+    });
+
+    test('at the VIP port follows the pull of its client at the next leader', async () => {
+      await change();
+      await pull(LITE_PULL, 0);
+      await failOver();
+      expect(await pull(LITE_PULL, 3)).toBe('continue at 3');
+      expect(await commit(ANONYMOUS_DRIVER, 3)).toBe(false);
+      expect(await commit({ ...VIP, connectionId: 'host:3/x', user: 'other' }, 3)).toBe(false);
+      expect(await commit(VIP, 3)).toBe(true);
+    });
+  });
+
   test('a tool commits at once for a group that did not exist', async () => {
     await change();
     const queue = { ...QUEUE, group: 'clone' };
@@ -349,6 +435,47 @@ test('an unknown client cannot commit in a recreated topic whose group was recre
   await a.service.metadata.deleteGroup('g');
   await a.service.metadata.putGroup(GROUP);
   expect(await a.service.clientManagedOffsets.commit(QUEUE, 2, TOOL)).toBe(false);
+});
+
+describe('the VIP connection', () => {
+  const VIP: PullClient = { clientId: '', connectionId: 'host:2/x', kind: 'unknown' };
+  const commit = (offset: number): Promise<boolean> =>
+    a.service.clientManagedOffsets.commit(QUEUE, offset, VIP, () => Promise.resolve(true));
+
+  beforeEach(() => a.send(...'abcdefghijkl'));
+
+  test('of an outdated client does not undo a forward reset through another client of its host', async () => {
+    await pull(PUSH, 0);
+    await reset('end');
+    await pull({ ...LITE_PULL, clientId: 'b', connectionId: 'host:3/x' }, 12);
+    expect([await commit(8), await a.service.consumers.committedOffset(QUEUE)]).toEqual([false, 12]);
+  });
+
+  test('commits a lower offset after its client has gone back', async () => {
+    await reset('end');
+    await pull(LITE_PULL, 0);
+    expect([await commit(8), await a.service.consumers.committedOffset(QUEUE)]).toEqual([true, 8]);
+  });
+
+  test('shows that a stuck consumer still has its queue, so it is sent a reset', async () => {
+    await pull(PUSH, 0);
+    await a.clock.advance(60_000);
+    a.service.consumerTable.seen('a', 'g');
+    await commit(0);
+    await reset('end');
+    const places = a.service.clientManagedOffsets.unannounced(QUEUE, PUSH, SEND);
+    expect(places).toEqual([{ queueId: 0, offset: 12 }]);
+  });
+});
+
+test('a commit that may not go back is reported as ignored, unless a push consumer sent it', async () => {
+  const { clientManagedOffsets } = a.service;
+  await a.send('a', 'b');
+  await clientManagedOffsets.commit(QUEUE, 2);
+  const commits = [TOOL, LITE_PULL, PUSH].map((client) =>
+    clientManagedOffsets.commit(QUEUE, 1, client, () => Promise.resolve(false)),
+  );
+  expect(await Promise.all(commits)).toEqual([false, false, true]);
 });
 
 test('a commit that goes back stops at the first retained message', async () => {

@@ -17,10 +17,13 @@ import {
   isAnonymous,
   isBroadcasting,
   isPush,
+  isSameHost,
   type PullClient,
 } from '../consumers/client-kind.js';
 import { type ConsumerTable } from '../consumers/consumer-table.js';
 import { Cursor, type TopicCursors } from '../consumers/cursor.js';
+import { ServedRanges } from '../consumers/served-ranges.js';
+import { getOrInsert } from '../common/maps.js';
 import {
   decide,
   moveOf,
@@ -67,6 +70,8 @@ interface Visit {
   readonly queue: GroupQueue;
   readonly client: PullClient;
   cursor: Cursor;
+  /** Whether the queue had a recent change when the request was decided. */
+  followsChange?: boolean;
 }
 
 interface NamedCursor {
@@ -130,6 +135,7 @@ export class ClientManagedOffsets {
     if (visit.cursor.phase === 'new') this.#recognize(visit, offset);
     const { entry, cursor } = visit;
     cursor.kind = client.kind;
+    cursor.connectionId = client.connectionId;
     cursor.pulledAtMs = clock.monotonicMs();
     const asked = { type: 'pull', kind: client.kind, offset, commitOffset } as const;
     const decision = this.#decide(visit, asked);
@@ -161,6 +167,7 @@ export class ClientManagedOffsets {
     const { queue, cursor } = visit;
     if (cursor.isStale) return this.#move(cursor, offset, moveOf(cursor, this.#stateOf(visit)));
     this.#advance(visit, result.nextOffset);
+    if (result.nextOffset > offset) this.#noteServed(visit, offset, result.nextOffset);
     if (result.nextOffset > offset && offset <= (groupOffsets.committed(queue) ?? offset))
       cursor.firstPulledAtMs = clock.monotonicMs();
     return result;
@@ -171,7 +178,7 @@ export class ClientManagedOffsets {
    * @param client null if the caller has checked that the offset is not stale
    * @param mayGoBack called if the committed offset is higher; true resets it to `offset`
    * @param isAwaited whether the client waits for the result. Otherwise the commit may be deferred.
-   * @returns false if the commit was ignored, because it is stale, or because of a lane
+   * @returns false if the commit was ignored, because it is stale, or because it may not go back
    * @throws MqError see `ConsumerCalls.updateOffset`
    */
   async commit(
@@ -188,7 +195,7 @@ export class ClientManagedOffsets {
       else if (isAwaited && this.#isDeferred(queue, offset)) await groupOffsets.flush(queue);
       else break;
     }
-    const visit = client === null ? null : this.#visit(queue, client);
+    const visit = client === null ? null : this.#committer(this.#visit(queue, client), offset);
     const committed = groupOffsets.committed(queue);
     if (visit !== null && !this.#admitsCommit(visit, offset, committed === offset)) return false;
     if (committed === null || committed < offset) {
@@ -199,10 +206,13 @@ export class ClientManagedOffsets {
     } else if (committed > offset && client !== null && this.#isHeldByLane(queue, offset, client)) {
       // A push consumer cannot seek: another commit has overtaken this one.
       return isPush(client.kind);
-    } else if (committed > offset && (await mayGoBack?.()) === true) {
-      const isStale = visit !== null && visit.cursor.isStale && commitsPosition(visit);
-      if (groupOffsets.committed(queue) === committed && !isStale && !this.resetting(queue))
-        await groupOffsets.goBack(queue, offset);
+    } else if (committed > offset && mayGoBack !== undefined) {
+      const isAllowed = await mayGoBack();
+      if ((visit?.cursor.isStale === true && commitsPosition(visit)) || this.resetting(queue))
+        return false;
+      if (!isAllowed) return client !== null && isPush(client.kind);
+      // Otherwise a concurrent commit has replaced this one.
+      if (groupOffsets.committed(queue) === committed) await groupOffsets.goBack(queue, offset);
     }
     return true;
   }
@@ -288,16 +298,27 @@ export class ClientManagedOffsets {
       const client = { clientId, connectionId, kind: cursor.kind };
       const visit = { entry, queue, cursor, client };
       const { offset } = moveOf(cursor, this.#stateOf(visit));
-      const hasQueue = isBroadcasting(cursor.kind) || nowMs < cursor.usedAtMs + SILENT_MS;
       const hasIgnored =
         !isBroadcasting(cursor.kind) &&
         cursor.commitOffset !== offset &&
         nowMs >= cursor.notifiedAtMs + NOTIFY_AGAIN_MS;
-      if (!hasQueue || (cursor.isNotified && !hasIgnored)) continue;
+      if (!hasQueue(cursor, nowMs) || (cursor.isNotified && !hasIgnored)) continue;
       if (isSent) cursor.notifiedAtMs = nowMs;
       places.push({ queueId, offset });
     }
     return places;
+  }
+
+  /** Whether a consumer has a queue that it has not pulled from its new position yet. */
+  isOutdated(
+    { group, topic }: Omit<GroupQueue, 'queueId'>,
+    { clientId, connectionId }: Pick<PullClient, 'clientId' | 'connectionId'>,
+  ): boolean {
+    const { cursors, clock } = this.#options;
+    return [...(cursors.find(group, topic)?.queues.values() ?? [])].some((byName) => {
+      const cursor = byName.get(connectionId) ?? byName.get(clientId);
+      return cursor?.isStale === true && hasQueue(cursor, clock.monotonicMs());
+    });
   }
 
   /**
@@ -366,6 +387,31 @@ export class ClientManagedOffsets {
     return { entry, queue, client, cursor };
   }
 
+  /**
+   * Finds the consumer of an automatic commit whose connection has neither heartbeats nor pulls, such
+   * as the VIP connection of the Java client. The request names no client, so this is the one that
+   * last pulled the queue from the same host, as the same user.
+   */
+  #committer(visit: Visit, offset: number): Visit {
+    const { consumerTable, groupOffsets } = this.#options;
+    const { queue, client } = visit;
+    if (client.kind !== 'unknown' || visit.cursor.hasPulled) return visit;
+    let owner: Cursor | undefined;
+    for (const [name, cursor] of visit.entry.queues.get(queue.queueId) ?? []) {
+      if (isBroadcasting(cursor.kind) || cursor.user !== (client.user ?? null)) continue;
+      if (!isSameHost(cursor.connectionId, client.connectionId)) continue;
+      // A stale cursor outlasts its consumer by a day.
+      if (cursor.isStale && consumerTable.member(name, queue.group) === undefined) continue;
+      if (cursor.pulledAtMs >= (owner?.pulledAtMs ?? -Infinity)) owner = cursor;
+    }
+    if (owner === undefined) return visit;
+    // Another client of that host may send an old offset, so only a consumer that went back may do so.
+    const committed = groupOffsets.committed(queue) ?? 0;
+    if (!owner.isStale && offset < committed && owner.nextOffset >= committed) return visit;
+    owner.usedAtMs = visit.cursor.usedAtMs;
+    return { ...visit, cursor: owner, client: { ...client, kind: owner.kind } };
+  }
+
   /** Looks for the stale cursor of a consumer that has reconnected without a client id. */
   #recognize(visit: Visit, offset: number): void {
     const { entry, queue, client } = visit;
@@ -406,6 +452,7 @@ export class ClientManagedOffsets {
     const { entry, cursor } = visit;
     assert(entry.resetting === null, 'no offset is judged while a reset is in flight');
     const state = this.#stateOf(visit);
+    visit.followsChange = state.changes.some(({ isRecent }) => isRecent);
     const decision = decide(request, cursor, state);
     const { action, missed } = decision;
     if (decision.action === 'move') assertSkipsNothing(decision, request, state);
@@ -483,6 +530,13 @@ export class ClientManagedOffsets {
       cursors.verified(queue, client.clientId, divergedAtMs);
   }
 
+  /** Records the messages of a pull for the commits of the group's other clients. */
+  #noteServed(visit: Visit, fromOffset: number, toOffset: number): void {
+    const { entry, queue, client } = visit;
+    if (isBroadcasting(client.kind) || visit.followsChange !== true) return;
+    getOrInsert(entry.served, queue.queueId, () => new ServedRanges()).add(fromOffset, toOffset);
+  }
+
   #stateOf({ entry, queue, client }: Visit): QueueState {
     const { consumeQueues, groupOffsets } = this.#options;
     const { topic, queueId } = queue;
@@ -510,6 +564,7 @@ export class ClientManagedOffsets {
       committedOffset: groupOffsets.committed(queue),
       changes,
       omittedOffset: entry.hasOmittedConsumers ? movedTo : Infinity,
+      served: entry.served.get(queueId),
     };
   }
 
@@ -574,6 +629,11 @@ function assertSkipsNothing({ offset }: Move, request: OffsetRequest, queue: Que
   const resetOffset = queue.changes.find(({ kind }) => kind === 'reset')?.safeOffset ?? 0;
   const passedOffset = Math.max(queue.minOffset, queue.committedOffset ?? 0, resetOffset);
   assert(offset <= passedOffset || offset < request.offset, 'a move skips no message');
+}
+
+/** Whether a consumer still reads the queue of its cursor. A clustering one may have handed it over. */
+function hasQueue({ kind, usedAtMs }: Cursor, nowMs: number): boolean {
+  return isBroadcasting(kind) || nowMs < usedAtMs + SILENT_MS;
 }
 
 /** Whether a client's commits tell where it consumes, as those of a running remoting consumer do. */

@@ -5,12 +5,15 @@
  * Invariants:
  * - A consumer that may have missed a change gets no message and commits nothing beyond a safe offset
  *   until it has pulled from there. A wrong guess repeats messages and skips none.
- * - After a recent change, no client commits beyond the pulls that this leader has served it since.
+ * - After a recent change, a commit needs a pull that this leader has served since: one of the same
+ *   client that reached the offset, or one of its group that returned the message before the offset.
  *   Reading the group's offset proves nothing: the client may still commit its old position.
+ * - The pulls of other clients never let a commit go back, and never count for an outdated client.
  */
 
 import { isBroadcasting, isPush, type ClientKind } from '../consumers/client-kind.js';
 import { Cursor } from '../consumers/cursor.js';
+import { type ServedRanges } from '../consumers/served-ranges.js';
 
 /** An event after which the offsets that consumers hold may skip messages. */
 export interface Change {
@@ -41,6 +44,8 @@ export interface QueueState {
   readonly changes: readonly Change[];
   /** Stale consumers without a cursor may pull beyond this offset; Infinity if there are none. */
   readonly omittedOffset: number;
+  /** The messages that any client has pulled for the group since the last change. */
+  readonly served?: Pick<ServedRanges, 'has'> | undefined;
 }
 
 export interface Move {
@@ -74,7 +79,8 @@ export function decide(request: OffsetRequest, cursor: Cursor, queue: QueueState
     const staleCopy = Object.assign(new Cursor(kind), cursor).invalidate();
     return { ...decide(request, staleCopy, queue), missed };
   }
-  if (type === 'commit') return acceptsCommit(request, cursor, queue) ? SERVE : REFUSE;
+  if (type === 'commit')
+    return acceptsCommit(request, cursor, queue) || followsGroup(request, cursor, queue) ? SERVE : REFUSE;
   if (cursor.isStale) {
     const move = moveOf(cursor, queue);
     return hasMoved(request, cursor, move.offset) ? SERVE : move;
@@ -184,6 +190,16 @@ function acceptsCommit(request: OffsetRequest, cursor: Cursor, queue: QueueState
   // No pull will correct a connector that only commits, so it is judged like a new client.
   const onlyCommits = !cursor.hasPulled && kind !== 'clustering-push';
   return onlyCommits && !queue.changes.some((change) => mayPredate(request, change, queue));
+}
+
+/**
+ * Whether a commit can result from the pulls of other clients, as that of a connector's driver does.
+ * A push consumer commits only what it has pulled itself, so any other offset shows that it is outdated.
+ */
+function followsGroup({ kind, offset }: OffsetRequest, cursor: Cursor, queue: QueueState): boolean {
+  const isOutdated = kind === 'clustering-push' || (cursor.isStale && cursor.hasPulled);
+  if (isOutdated || offset <= (queue.committedOffset ?? 0)) return false;
+  return queue.served?.has(offset - 1) === true;
 }
 
 function changeOf({ changes }: QueueState, kind: Change['kind']): Change | undefined {

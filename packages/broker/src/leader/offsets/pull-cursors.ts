@@ -265,6 +265,8 @@ export class PullCursors {
       cursor.invalidate();
       isChanged = true;
     }
+    for (const queueId of kind === 'purge' ? [] : entry.served.keys())
+      if (safeOffsetOf(queueId) !== undefined) entry.served.delete(queueId);
     if (!isChanged) return false;
     entry.changedAtMs = clock.wallMs();
     if (kind !== 'purge')

@@ -13,7 +13,7 @@ type Fields = Parameters<typeof requestOf>[1];
 type Send = (name: Parameters<typeof requestOf>[0], fields?: Fields) => Promise<Frame | null>;
 
 /**
- * Remoting clients that send no heartbeat: tools, a consumer that restores a checkpoint, and
+ * Remoting clients that send no heartbeat: tools, a driver, a consumer that restores a checkpoint, and
  * consumers that have reconnected. Each round resets a new consumer group, and checks which of them
  * the leader trusts afterward. See ADR 0100. It then deletes the group, whose unconsumed messages
  * would rightly block a decommission.
@@ -121,6 +121,12 @@ export class UnknownClients extends SimClient {
     // Without a response, the client may be on a new connection, which has not pulled.
     if (beyond !== null)
       this.#expectAccepted(own, `the commit of a client that has pulled for ${group}`);
+
+    const next = await tool('PULL_MESSAGE', { ...checkpoint, queueOffset: commitOffset });
+    if (next?.code !== responseCode.SUCCESS) return;
+    const served = { ...commit, commitOffset: Number(next.fields['nextBeginOffset']) };
+    const byDriver = await connect()('UPDATE_CONSUMER_OFFSET', served);
+    this.#expectAccepted(byDriver, `the commit of what another client has pulled for ${group}`);
 
     const byMqadmin = await connect()('UPDATE_CONSUMER_OFFSET', { commitOffset: 0 });
     this.#expectAccepted(byMqadmin, `the commit before a reset of ${group} by mqadmin`);

@@ -552,6 +552,16 @@ export const sourceMutations = {
     'return offset <= cursor.servedOffset;',
     'return cursor.servedOffset >= 0;',
   ]),
+  'group-pulls-ignored': withRemoting('a driver cannot commit what its executor has pulled', [
+    DECISION,
+    'return queue.served?.has(offset - 1) === true;',
+    'return false;',
+  ]),
+  'any-group-pull-trusted': withRemoting('any pull of its group lets a client undo a reset', [
+    DECISION,
+    'return queue.served?.has(offset - 1) === true;',
+    'return queue.served !== undefined;',
+  ]),
   'new-group-suspected': withRemoting(
     'a tool cannot commit for a group that is newer than its recreated topic',
     [PULLS, 'const isOlderGroup = ...;', 'const isOlderGroup = true;'],

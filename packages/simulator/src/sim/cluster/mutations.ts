@@ -129,6 +129,8 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'unknown-pulls-moved': 16,
   'offset-read-trusted': 16,
   'any-pull-trusted': 16,
+  'group-pulls-ignored': 16,
+  'any-group-pull-trusted': 16,
   'new-group-suspected': 39,
   'queue-reset-refused': 16,
   'creation-time-not-loaded': 0,
