@@ -83,7 +83,8 @@ export class ResetNotifier {
         });
         // A client that may never respond shows with its pulls that it has moved.
         const mustRespond = remotingSdk.respondsToBroker(member);
-        const hasMoved = (): boolean => !mustRespond && !offsets.isOutdated({ group, topic }, member);
+        const hasMoved = (): boolean =>
+          !mustRespond && !offsets.isOutdated({ group, topic }, member);
         // It is faster for a consumer to learn of the reset from a pull.
         if (mustRespond ? isWaiting(member) : !hasMoved()) await sleep(clock, SHORT_WAIT_MS);
         if (hasMoved()) return [];

@@ -333,7 +333,8 @@ export class GroupDirectory {
     const isHere = groups.some(({ group }) => group === this.#options.ownGroup);
     if (groups.length === 0 || isHere) return groups;
     const endMs = clock.monotonicMs() + INCOMPLETE_WAIT_MS;
-    while (this.#awaitsTopic(topicName) && clock.monotonicMs() < endMs) await sleep(clock, RECHECK_MS);
+    while (this.#awaitsTopic(topicName) && clock.monotonicMs() < endMs)
+      await sleep(clock, RECHECK_MS);
     return this.groupsOf(topicName);
   }
 

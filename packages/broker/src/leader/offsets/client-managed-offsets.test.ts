@@ -448,7 +448,10 @@ describe('the VIP connection', () => {
     await pull(PUSH, 0);
     await reset('end');
     await pull({ ...LITE_PULL, clientId: 'b', connectionId: 'host:3/x' }, 12);
-    expect([await commit(8), await a.service.consumers.committedOffset(QUEUE)]).toEqual([false, 12]);
+    expect([await commit(8), await a.service.consumers.committedOffset(QUEUE)]).toEqual([
+      false,
+      12,
+    ]);
   });
 
   test('commits a lower offset after its client has gone back', async () => {

@@ -80,7 +80,9 @@ export function decide(request: OffsetRequest, cursor: Cursor, queue: QueueState
     return { ...decide(request, staleCopy, queue), missed };
   }
   if (type === 'commit')
-    return acceptsCommit(request, cursor, queue) || followsGroup(request, cursor, queue) ? SERVE : REFUSE;
+    return acceptsCommit(request, cursor, queue) || followsGroup(request, cursor, queue)
+      ? SERVE
+      : REFUSE;
   if (cursor.isStale) {
     const move = moveOf(cursor, queue);
     return hasMoved(request, cursor, move.offset) ? SERVE : move;
