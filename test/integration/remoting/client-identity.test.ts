@@ -57,7 +57,8 @@ test('a driver commits what an executor has pulled through another replica, and 
 
 test('the commits of a VIP connection count once its client has followed the reset', async () => {
   await create('vip');
-  const [main, vip] = [await connect(), await connect()];
+  const main = await connect();
+  const vip = await connect();
   const fields = { consumerGroup: 'vip', topic: 'vip', queueId: '0', commitOffset: '3' };
   const commitAtVip = (): void =>
     sendOneWay(vip, { code: requestCode.UPDATE_CONSUMER_OFFSET, fields });
