@@ -6,9 +6,9 @@ import { PASSWORD_MASK } from './user.js';
 type RemotingChange = (request: Frame, hasSucceeded: boolean) => Change;
 
 /** Reads only the named values, and only those that are not nested. */
-function changeIn(values: object, kind: string, name: string, details: readonly string[]): Change {
+function changeIn(values: Values, kind: string, name: string, details: readonly string[]): Change {
   const read = (key: string): string => {
-    const value = (values as Record<string, unknown>)[key];
+    const value = values.raw(key);
     return ['string', 'number', 'boolean'].includes(typeof value) ? String(value) : '';
   };
   return {
@@ -18,18 +18,24 @@ function changeIn(values: object, kind: string, name: string, details: readonly 
 }
 
 /** A handler refuses a body that is too large or malformed, and its error says so. */
-function jsonOf(body: Buffer): Readonly<Record<string, unknown>> {
+function jsonOf(body: Buffer): Values {
   try {
-    return Object.fromEntries(Values.ofJson(body).entries());
+    return Values.ofJson(body);
   } catch {
-    return {};
+    return new Values({});
   }
+}
+
+/** Null for a list or a simple value. */
+function objectOf(value: unknown): Values | null {
+  const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
+  return isObject ? new Values(value, 'body') : null;
 }
 
 const inFields =
   (kind: string, name: string, ...details: string[]): RemotingChange =>
   ({ fields }) =>
-    changeIn(fields, kind, name, details);
+    changeIn(new Values(fields), kind, name, details);
 const inBody =
   (kind: string, name: string, ...details: string[]): RemotingChange =>
   ({ body }) =>
@@ -39,9 +45,9 @@ const inBody =
 const inList =
   (kind: string, listName: string, name: string): RemotingChange =>
   ({ body }) => {
-    const list = jsonOf(body)[listName];
+    const list = jsonOf(body).raw(listName);
     const items = Array.isArray(list) ? (list as unknown[]) : [];
-    const resources = items.map((one) => changeIn(Object(one) as object, kind, name, []).resource);
+    const resources = items.map((one) => changeIn(objectOf(one) ?? new Values({}), kind, name, []).resource);
     return { resource: resources.join(','), details: { count: items.length } };
   };
 
@@ -57,20 +63,28 @@ const setting: RemotingChange = ({ body }, hasSucceeded) => {
 
 /** Records only whether the body has a password. Tools send the mask for an unchanged one. */
 const user: RemotingChange = ({ fields, body }) => {
-  const { password, userType, userStatus } = jsonOf(body);
+  const given = jsonOf(body);
+  const [password, userType, userStatus] = ['password', 'userType', 'userStatus'].map((name) => given.raw(name));
   const setsPassword =
     typeof password === 'string' && password !== '' && password !== PASSWORD_MASK;
   const values = { username: fields['username'], userType, userStatus, setsPassword };
-  return changeIn(values, 'User', 'username', ['userType', 'userStatus', 'setsPassword']);
+  return changeIn(new Values(values), 'User', 'username', ['userType', 'userStatus', 'setsPassword']);
 };
 
 const ACL_KEYS = ['policyType', 'entries', 'resource', 'actions', 'sourceIps', 'decision'];
 
+/** A replacer for `JSON.stringify` that keeps the fields of a policy, as the handler reads them. */
+function aclFields(_key: string, value: unknown): unknown {
+  const values = objectOf(value);
+  return values ? Object.fromEntries(ACL_KEYS.map((key) => [key, values.raw(key)])) : value;
+}
+
 const acl: RemotingChange = ({ fields, body }) => {
-  const { subject, policies } = jsonOf(body);
+  const given = jsonOf(body);
+  const subject = given.raw('subject');
   return {
     resource: fields['subject'] || (typeof subject === 'string' ? subject : ''),
-    details: { policies: JSON.stringify(policies, ACL_KEYS) },
+    details: { policies: JSON.stringify(given.raw('policies'), aclFields) },
   };
 };
 

@@ -65,6 +65,11 @@ export function sentTopic({ code, fields }: Pick<Frame, 'code' | 'fields'>): str
   return fields[hasLongNames(code) ? 'topic' : 'b'] ?? '';
 }
 
+/** The `properties` that {@link decodeSendHeader} returns. */
+export function sentProperties({ code, fields }: Pick<Frame, 'code' | 'fields'>): string {
+  return fields[hasLongNames(code) ? 'properties' : 'i'] ?? '';
+}
+
 /** @throws MqError BAD_REQUEST, ILLEGAL_TOPIC */
 export function decodeSendHeader({ code, fields }: Pick<Frame, 'code' | 'fields'>): SendHeader {
   const values = new Values(fields);

@@ -21,11 +21,15 @@ let lastLarge: { readonly body: Buffer; readonly values: Values } | null = null;
 /**
  * Typed access to the fields of a remoting header or of an object in a JSON body. The methods throw
  * MqError BAD_REQUEST for a value of the wrong type, or a missing value without a default.
+ *
+ * As in RocketMQ, the names of a header match exactly, and those of a JSON body in any case. Only
+ * {@link raw} finds a field, so the permission check, the handler and the audit log read the same one.
  */
 export class Values {
   readonly #values: Readonly<Record<string, unknown>>;
+  readonly #source: 'header' | 'body';
 
-  constructor(values: unknown) {
+  constructor(values: unknown, source: 'header' | 'body' = 'header') {
     // A list would have a field for each item. Some encoders write an empty object as `[]`.
     if (
       typeof values !== 'object' ||
@@ -34,6 +38,7 @@ export class Values {
     )
       throw new MqError('BAD_REQUEST', 'a JSON object is missing in the body');
     this.#values = values as Record<string, unknown>;
+    this.#source = source;
   }
 
   static ofJson(body: Buffer): Values {
@@ -45,7 +50,7 @@ export class Values {
     if (lastLarge?.body === body) return lastLarge.values;
     checkJsonShape(body);
     try {
-      const values = new Values(JSON.parse(body.toString()));
+      const values = new Values(JSON.parse(body.toString()), 'body');
       if (body.length > SMALL_JSON_BYTES_MAX) lastLarge = { body, values };
       return values;
     } catch {
@@ -54,7 +59,7 @@ export class Values {
   }
 
   text(name: string, otherwise?: string): string {
-    const value = this.#values[name] ?? otherwise;
+    const value = this.raw(name) ?? otherwise;
     if (typeof value === 'string') return value;
     throw wrong(name, 'a text');
   }
@@ -68,13 +73,13 @@ export class Values {
 
   /** An enum value, which clients send by name or by number. In upper case; '' if missing. */
   word(name: string, byNumber: readonly string[]): string {
-    const value = this.#values[name];
+    const value = this.raw(name);
     return typeof value === 'number' ? (byNumber[value] ?? '') : this.label(name, '').toUpperCase();
   }
 
   /** An integer, clamped to the safe range: clients send Java's `Long.MAX_VALUE`. */
   integer(name: string, otherwise?: number): number {
-    const given = this.#values[name] ?? otherwise;
+    const given = this.raw(name) ?? otherwise;
     const value = typeof given === 'string' && given !== '' ? Number(given) : given;
     if (typeof value !== 'number' || !Number.isInteger(value)) throw wrong(name, 'a whole number');
     return Math.max(Number.MIN_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
@@ -88,42 +93,55 @@ export class Values {
   }
 
   flag(name: string, otherwise = false): boolean {
-    const value = this.#values[name] ?? otherwise;
+    const value = this.raw(name) ?? otherwise;
     return value === true || value === 'true';
   }
 
   /** Like {@link flag}, but refuses other values than true and false. */
   boolean(name: string, otherwise: boolean): boolean {
-    const value = this.#values[name] ?? otherwise;
+    const value = this.raw(name) ?? otherwise;
     if (value === true || value === 'true') return true;
     if (value === false || value === 'false') return false;
     throw wrong(name, 'true or false');
   }
 
-  /** The value without a check; undefined if it is missing or null. */
+  /**
+   * The value without a check; undefined if it is missing or null. Of the names in a body that differ
+   * only in case, the last one counts, however `name` is written.
+   */
   raw(name: string): unknown {
-    return this.#values[name] ?? undefined;
+    let found = name;
+    if (this.#source === 'body')
+      for (const given in this.#values) if (isSameName(given, name)) found = given;
+    return this.#values[found] ?? undefined;
   }
 
-  /** The fields that are not null. */
+  /** The first field that is not null and has none of these names. */
+  unknownName(known: readonly string[]): string | undefined {
+    const isKnown = (given: string): boolean =>
+      this.#source === 'body' ? known.some((one) => isSameName(given, one)) : known.includes(given);
+    return this.entries().find(([given]) => !isKnown(given))?.[0];
+  }
+
+  /** The members of a map that are not null. Their keys are data: do not look for a field in them. */
   entries(): [name: string, value: unknown][] {
     return Object.entries(this.#values).filter(([, value]) => value !== null);
   }
 
-  object(name: string): Values {
-    return new Values(this.#values[name]);
+  object(name: string, otherwise?: object): Values {
+    return new Values(this.raw(name) ?? otherwise, this.#source);
   }
 
   /** Missing = none. */
   objects(name: string): Values[] {
-    const list = this.#values[name] ?? [];
-    if (Array.isArray(list)) return list.map((item) => new Values(item));
+    const list = this.raw(name) ?? [];
+    if (Array.isArray(list)) return list.map((item) => new Values(item, this.#source));
     throw wrong(name, 'a list');
   }
 
   /** Missing = none. */
   texts(name: string): string[] {
-    const list = this.#values[name] ?? [];
+    const list = this.raw(name) ?? [];
     if (Array.isArray(list) && list.every((item) => typeof item === 'string')) return list;
     throw wrong(name, 'a list of texts');
   }
@@ -145,6 +163,10 @@ export class Values {
     if (group !== TOOLS_GROUP) checkGroupName(group);
     return group;
   }
+}
+
+function isSameName(a: string, b: string): boolean {
+  return a.length === b.length && (a === b || a.toLowerCase() === b.toLowerCase());
 }
 
 function wrong(name: string, kind: string): MqError {

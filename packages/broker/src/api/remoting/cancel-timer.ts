@@ -10,6 +10,7 @@ import {
   parseProperties,
   propertyName,
   responseCode,
+  sentProperties,
   sysFlag,
   type SendHeader,
   type SendPart,
@@ -23,8 +24,7 @@ export function routeCancellation(
   call: Call,
   runAt: RunAt,
 ): Promise<LeaderResponse> | null {
-  const { fields } = call.request;
-  if (!(fields['i'] ?? fields['properties'] ?? '').includes(propertyName.TIMER_CANCEL)) return null;
+  if (!sentProperties(call.request).includes(propertyName.TIMER_CANCEL)) return null;
   const { topic, properties, isBatch } = decodeSendHeader(call.request);
   if (
     isBatch ||

@@ -11,7 +11,7 @@ import {
   retryTopic,
   retryWaitsMs,
   unsupportedValue,
-  Values,
+  type Values,
   type RetryPolicy,
 } from '@raftmq/protocol';
 import { optionsOf } from '../../leader/metadata/options.js';
@@ -176,7 +176,7 @@ function parsePolicy(values: Values): RetryPolicy | undefined {
   const given = values.raw(parts[type]);
   if (given === undefined && values.raw(parts[other]) !== undefined)
     throw new Error(`${parts[other]} needs the type ${other}`);
-  const part = new Values(given ?? {});
+  const part = values.object(parts[type], {});
   const policy = type === 'CUSTOMIZED' ? listPolicy(part) : exponentialPolicy(part);
   if (policy !== undefined) checkRetryPolicy(policy);
   return policy;

@@ -26,6 +26,7 @@ import {
   failureResponse,
   SUCCESS,
   requestCode,
+  sentTopic,
   statusCode,
   statusOf,
   unsupportedResponse,
@@ -220,8 +221,8 @@ export class RemotingApi {
       const response = this.#respond(call, connection, hasWaited);
       return call.isRefused === true ? 'retry' : response.then(attemptOutcomeOf);
     };
-    const { sizeBytes, fields } = first.request;
-    const topic = fields['b'] ?? fields['topic'] ?? '';
+    const { sizeBytes } = first.request;
+    const topic = sentTopic(first.request);
     const user = shareUserOf(first.caller);
     await oneWaySends.store({ connection, topic, sizeBytes, user, attempt });
     return SUCCESS;

@@ -30,8 +30,8 @@ export function fieldNames(rules: FieldRules): string[] {
 
 /** @throws MqError BAD_REQUEST for a field of a JSON object that is not in `known` */
 export function requireKnownFields(values: Values, known: readonly string[]): void {
-  for (const [name] of values.entries())
-    if (!known.includes(name)) throw unknownName('field', name, known);
+  const name = values.unknownName(known);
+  if (name !== undefined) throw unknownName('field', name, known);
 }
 
 /**
