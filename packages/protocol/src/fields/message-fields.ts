@@ -39,7 +39,11 @@ export const MESSAGE_PROPERTIES: FieldRules = {
     honored:
       'A received message is a half message again only if this is the producer group that sends it.',
   },
-  'TRAN_MSG RECONSUME_TIME MAX_RECONSUME_TIMES': {
+  TRAN_MSG: {
+    honored:
+      '`true` has the effect of the flag `TRANSACTION_PREPARED_TYPE`, except in a retry with a delay level. A batch with a new half message is refused, because no rollback could stop its delivery.',
+  },
+  'RECONSUME_TIME MAX_RECONSUME_TIMES': {
     noEffect: 'Clients repeat them in the request header, which decides.',
   },
   'TTL MSG_TYPE ARRIVE_TIME PUSH_REPLY_TIME': {
@@ -70,7 +74,7 @@ export const SEND_FLAGS: FieldRules = {
     honored:
       'Stores a half message, except in a retry or dead-letter topic, and except for a received message that another producer group sends on without a transaction.',
   },
-  'TRANSACTION_NOT_TYPE TRANSACTION_COMMIT_TYPE': { honored: 'The message needs no decision.' },
+  'TRANSACTION_NOT_TYPE TRANSACTION_COMMIT_TYPE': { honored: 'The message needs no decision, unless it has `TRAN_MSG`.' },
   TRANSACTION_ROLLBACK_TYPE: {
     bits: 0xc,
     refused: 'a rolled-back message must not be delivered; roll back with END_TRANSACTION',

@@ -65,11 +65,15 @@ export const REQUEST_HEADERS: Readonly<Record<string, FieldRules>> = {
     n: { noEffect: 'The broker name. The broker group that receives a send stores it.' },
   },
   END_TRANSACTION: {
-    'producerGroup tranStateTableOffset msgId': { honored: 'All must match the open transaction.' },
-    'commitOrRollback fromTransactionCheck': { honored: 'The decision and its source.' },
-    'topic commitLogOffset transactionId': {
-      noEffect: 'The other fields identify the transaction.',
+    'producerGroup tranStateTableOffset': { honored: 'Both must match the open transaction.' },
+    msgId: {
+      honored:
+        'The ID or the offset message ID of the half message. Unlike in RocketMQ, another ID is refused, so that a decision never ends the transaction of another message.',
     },
+    commitLogOffset: { honored: 'Must be the position of the half message if `msgId` is missing.' },
+    transactionId: { honored: 'If present, it or `msgId` must be the ID of the half message.' },
+    'commitOrRollback fromTransactionCheck': { honored: 'The decision and its source.' },
+    topic: { noEffect: 'The other fields identify the transaction.' },
   },
   RECALL_MESSAGE: {
     'topic recallHandle': SUBJECT,

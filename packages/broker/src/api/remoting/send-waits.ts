@@ -26,16 +26,22 @@ function wasReceived(properties: SendPart['properties']): boolean {
 }
 
 /**
- * Whether the message waits for its producer's decision. Clients set the flag for any message with
- * `TRAN_MSG`, so also for a committed one that a plain producer sends on. Nothing would decide about
- * that copy. A transactional producer differs in that it writes its own group into `PGROUP`.
+ * Whether the message waits for its producer's decision. RocketMQ reads only `TRAN_MSG`, so some
+ * clients set no flag. A committed message still has the property when a plain producer sends it on,
+ * and nothing would decide about that copy. A transactional producer differs in that it writes its own
+ * group into `PGROUP`, and sends no batches.
  */
 export function isHalfMessage(header: SendHeader, properties: SendPart['properties']): boolean {
-  if ((header.sysFlag & sysFlag.TRANSACTION_MASK) !== sysFlag.TRANSACTION_PREPARED) return false;
-  if (isGroupTopic(header.topic)) return false;
-  return (
-    !wasReceived(properties) || properties.get(propertyName.PRODUCER_GROUP) === header.producerGroup
-  );
+  const hasFlag = (header.sysFlag & sysFlag.TRANSACTION_MASK) === sysFlag.TRANSACTION_PREPARED;
+  if (!(hasFlag || hasHalfProperty(header, properties)) || isGroupTopic(header.topic)) return false;
+  if (!wasReceived(properties)) return true;
+  return !header.isBatch && properties.get(propertyName.PRODUCER_GROUP) === header.producerGroup;
+}
+
+/** As in RocketMQ, the property does not count in a retry that has a delay level. */
+function hasHalfProperty({ retries }: SendHeader, properties: SendPart['properties']): boolean {
+  if (properties.get(propertyName.TRANSACTION_PREPARED)?.toLowerCase() !== 'true') return false;
+  return !(retries > 0 && Number(properties.get(propertyName.DELAY_LEVEL)) > 0);
 }
 
 /** The fields of a half message. @throws MqError if the producer has also set a delay */

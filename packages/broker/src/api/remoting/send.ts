@@ -9,6 +9,7 @@ import {
   withCompression,
   responseCode,
   remotingMessage,
+  decodeOffsetMessageId,
   decodeSendHeader,
   decodeSendParts,
   encodeOffsetMessageId,
@@ -23,6 +24,8 @@ import {
   propertyName,
   requestCode,
   scanBatch,
+  sentProperties,
+  storedPhysicalOffset,
   SUCCESS,
   sysFlag,
   TEMPLATE_QUEUES,
@@ -36,7 +39,7 @@ import {
 import { encodeFrame, frameFlag, type FrameContent, type RemotingConnection } from '@raftmq/rpc';
 import { requestKey } from '../../cluster/clients/remoting-clients.js';
 import { producerGroupOf } from '../../leader/transactions/producers.js';
-import { type SendResult, type SentMessage } from '../../messaging.js';
+import { type SendResult, type SentMessage, type TransactionStatus } from '../../messaging.js';
 import { messageIdOf } from '../../state/tables/transaction-ids.js';
 import { ignoresDrain } from '../../leader/placement/placement-records.js';
 import { drainRefusal } from '../common/drain.js';
@@ -101,8 +104,8 @@ function noteProducer(
   { request, caller }: Call,
   connection: RemotingConnection,
 ): void {
-  const { fields, language, version } = request;
-  const text = fields['i'] ?? fields['properties'] ?? '';
+  const { language, version } = request;
+  const text = sentProperties(request);
   if (!text.includes(propertyName.TRANSACTION_PREPARED) && !text.includes(REPLY_TO)) return;
   // The send may have waited behind a large one, and nothing would remove this registration.
   if (connection.signal.aborted) return;
@@ -181,7 +184,8 @@ async function storeMessages(
       `broker group ${ownGroup} is being decommissioned; send to another broker group`,
     );
   const batch = header.isBatch ? parseProperties(header.properties) : null;
-  if (batch !== null && timeWait(services, header, batch) !== null) throw waitInBatch();
+  if (batch !== null && (timeWait(services, header, batch) !== null || isHalfMessage(header, batch)))
+    throw waitInBatch();
   const sender = senderOf(call, header.producerGroup);
   const convert = (some: SendPart[], first: number, count: number): SentMessage[] => {
     if (slicer !== undefined) checkChunk(header, some);
@@ -390,6 +394,25 @@ function routeDecision(
   return runAt(named, call);
 }
 
+/**
+ * Whether a decision is about this half message. Its number does not tell, because each broker group
+ * counts for itself. Clients name the message by its ID, or by its position in the log.
+ */
+async function isNamedBy(
+  decision: Values,
+  { topic, transactionId }: TransactionStatus,
+  { transactions }: RemotingServices['messaging'],
+): Promise<boolean> {
+  const messageId = messageIdOf(transactionId);
+  const named = decision.text('msgId', '');
+  if (named === messageId) return true;
+  if (![messageId, ''].includes(decision.text('transactionId', ''))) return false;
+  const position =
+    named === '' ? decision.integer('commitLogOffset') : decodeOffsetMessageId(named)?.position;
+  const record = await transactions.message(topic, transactionId);
+  return record !== null && storedPhysicalOffset(record) === position;
+}
+
 async function endTransaction(
   { messaging, probe }: RemotingServices,
   { fields, caller }: Call,
@@ -400,15 +423,14 @@ async function endTransaction(
   const half = messaging.transactions.byNumber(fields.integer('tranStateTableOffset'));
   const topic = half?.topic ?? fields.text('topic', '');
   if (topic !== '') caller.require(onTopic(topic, 'Pub'));
-  const messageId = fields.text('msgId');
   if (
     half === null ||
     producerGroupOf(half.clientId) !== fields.text('producerGroup') ||
-    messageIdOf(half.transactionId) !== messageId
+    !(await isNamedBy(fields, half, messaging))
   ) {
     throw new MqError(
       'INVALID_TRANSACTION_ID',
-      `this producer group has no open transaction ${messageId}; it may already be committed or rolled back`,
+      `this producer group has no open transaction ${fields.text('msgId', '')}; it may already be committed or rolled back`,
     );
   }
   const source = fields.flag('fromTransactionCheck')
