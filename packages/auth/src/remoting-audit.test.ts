@@ -3,7 +3,11 @@ import { type Frame } from '@raftmq/rpc';
 import { REMOTING_AUDIT } from './remoting-audit.js';
 
 test.each([
-  ['UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', { groupName: 'a', GroupName: 'b' }, { resource: 'Group:b' }],
+  [
+    'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP',
+    { groupName: 'a', GroupName: 'b' },
+    { resource: 'Group:b' },
+  ],
   [
     'UPDATE_AND_CREATE_TOPIC_LIST',
     { TopicConfigList: [{ topicName: 'a', TopicName: 'b' }] },

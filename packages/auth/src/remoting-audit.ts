@@ -47,7 +47,9 @@ const inList =
   ({ body }) => {
     const list = jsonOf(body).raw(listName);
     const items = Array.isArray(list) ? (list as unknown[]) : [];
-    const resources = items.map((one) => changeIn(objectOf(one) ?? new Values({}), kind, name, []).resource);
+    const resources = items.map(
+      (one) => changeIn(objectOf(one) ?? new Values({}), kind, name, []).resource,
+    );
     return { resource: resources.join(','), details: { count: items.length } };
   };
 
@@ -64,11 +66,17 @@ const setting: RemotingChange = ({ body }, hasSucceeded) => {
 /** Records only whether the body has a password. Tools send the mask for an unchanged one. */
 const user: RemotingChange = ({ fields, body }) => {
   const given = jsonOf(body);
-  const [password, userType, userStatus] = ['password', 'userType', 'userStatus'].map((name) => given.raw(name));
+  const [password, userType, userStatus] = ['password', 'userType', 'userStatus'].map((name) =>
+    given.raw(name),
+  );
   const setsPassword =
     typeof password === 'string' && password !== '' && password !== PASSWORD_MASK;
   const values = { username: fields['username'], userType, userStatus, setsPassword };
-  return changeIn(new Values(values), 'User', 'username', ['userType', 'userStatus', 'setsPassword']);
+  return changeIn(new Values(values), 'User', 'username', [
+    'userType',
+    'userStatus',
+    'setsPassword',
+  ]);
 };
 
 const ACL_KEYS = ['policyType', 'entries', 'resource', 'actions', 'sourceIps', 'decision'];

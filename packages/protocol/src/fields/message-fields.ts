@@ -74,7 +74,9 @@ export const SEND_FLAGS: FieldRules = {
     honored:
       'Stores a half message, except in a retry or dead-letter topic, and except for a received message that another producer group sends on without a transaction.',
   },
-  'TRANSACTION_NOT_TYPE TRANSACTION_COMMIT_TYPE': { honored: 'The message needs no decision, unless it has `TRAN_MSG`.' },
+  'TRANSACTION_NOT_TYPE TRANSACTION_COMMIT_TYPE': {
+    honored: 'The message needs no decision, unless it has `TRAN_MSG`.',
+  },
   TRANSACTION_ROLLBACK_TYPE: {
     bits: 0xc,
     refused: 'a rolled-back message must not be delivered; roll back with END_TRANSACTION',

@@ -184,7 +184,10 @@ async function storeMessages(
       `broker group ${ownGroup} is being decommissioned; send to another broker group`,
     );
   const batch = header.isBatch ? parseProperties(header.properties) : null;
-  if (batch !== null && (timeWait(services, header, batch) !== null || isHalfMessage(header, batch)))
+  if (
+    batch !== null &&
+    (timeWait(services, header, batch) !== null || isHalfMessage(header, batch))
+  )
     throw waitInBatch();
   const sender = senderOf(call, header.producerGroup);
   const convert = (some: SendPart[], first: number, count: number): SentMessage[] => {
