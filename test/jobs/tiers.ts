@@ -161,6 +161,7 @@ export const RELEASE: Readonly<Record<string, Row>> = {
 
 /** The minutes of most of these are estimates. */
 export const WEEKLY: Readonly<Record<string, Row>> = {
+  'ali-ons': ['timed', 2, ...conformance('ali-ons')],
   'archive-seeds': ['untimed', 4, ...store('archive')],
   'archive-sync': ['untimed', 2, ...broker('archive')],
   'backup-archive-bucket': ['untimed', 1, ...store('backup')],
@@ -185,6 +186,7 @@ export const WEEKLY: Readonly<Record<string, Row>> = {
   'rocketmq-benchmarks': ['timed', 4],
   'rocketmq-examples': ['timed', 8, ...conformance('java-examples')],
   'rocketmq-metrics': ['untimed', 3, ...base('observability')],
+  'rust-remoting': ['timed', 15, ...conformance('rust-remoting')],
   'rust-sdk': ['timed', 15, ...conformance('rust-sdk')],
   'start-scripts': ['untimed', 5, 'packages/start-scripts'],
 
