@@ -32,6 +32,14 @@ export const frameFlag = { RESPONSE: 1, ONE_WAY: 2 } as const;
 /** The version code of RocketMQ 5.3.3. Clients infer a server's features from it. */
 export const REMOTING_VERSION = 479;
 
+/** The names of a JSON header, by their lower case. */
+const JSON_NAMES: ReadonlyMap<string, string> = new Map(
+  ['code', 'opaque', 'flag', 'version', 'language', 'remark', 'extFields'].map((name) => [
+    name.toLowerCase(),
+    name,
+  ]),
+);
+
 /** By their number in a compact header. */
 const LANGUAGES =
   'JAVA CPP DOTNET PYTHON DELPHI ERLANG RUBY OTHER HTTP GO PHP OMS RUST NODE_JS'.split(' ');
@@ -124,7 +132,9 @@ function decodeJson(bytes: Buffer, bodyAt: number): Frame | null {
   } catch {
     return null;
   }
-  const { code, opaque = 0, flag = 0, version, language, remark, extFields } = header ?? {};
+  if (typeof header !== 'object' || header === null) return null;
+  if (lacksName(header)) addStandardNames(header);
+  const { code, opaque = 0, flag = 0, version, language, remark, extFields } = header;
   if (!isInt32(code) || !isInt32(opaque) || !isInt32(flag)) return null;
   const fields = (extFields ?? {}) as Record<string, unknown>;
   if (typeof fields !== 'object') return null;
@@ -147,6 +157,27 @@ function decodeJson(bytes: Buffer, bodyAt: number): Frame | null {
     compact: false,
     sizeBytes: bytes.length,
   };
+}
+
+/** The official clients write all these names in a send and in a pull. */
+function lacksName(header: Readonly<Record<string, unknown>>): boolean {
+  const { code, opaque, flag, version, language, extFields } = header;
+  return (
+    code === undefined ||
+    opaque === undefined ||
+    flag === undefined ||
+    version === undefined ||
+    language === undefined ||
+    extFields === undefined
+  );
+}
+
+/** RocketMQ reads the names of a JSON header in any case, but not those inside `extFields`. */
+function addStandardNames(header: Record<string, unknown>): void {
+  for (const given of Object.keys(header)) {
+    const name = JSON_NAMES.get(given.toLowerCase());
+    if (name !== undefined) header[name] ??= header[given];
+  }
 }
 
 function isInt32(value: unknown): value is number {
