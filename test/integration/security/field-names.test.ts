@@ -52,6 +52,7 @@ describe.each(['leader', 'follower'] as const)('at the %s', (own) => {
       );
     expect(await beat({ GroupName: 'foreign' })).toMatchObject(DENIED);
     expect(await beat({ groupName: own, GroupName: 'foreign' })).toMatchObject(DENIED);
+    expect(await beat({ groupName: own, group_name: 'foreign' })).toMatchObject(DENIED);
     expect(await beat({ GroupName: own }, { topic: own, Topic: 'foreign' })).toMatchObject(DENIED);
     expect(await beat({ groupName: 'foreign', GroupName: own })).toMatchObject({ code: 0 });
     const members = (consumerGroup: string) =>

@@ -46,7 +46,9 @@ export const PULL_FLAGS: FieldRules = {
 export const REQUEST_HEADERS: Readonly<Record<string, FieldRules>> = {
   'SEND_MESSAGE SEND_REPLY_MESSAGE': {
     'topic queueId': { honored: 'The queue. An ID beyond the last queue selects the last one.' },
-    producerGroup: { honored: 'The group that gets the transaction checks.' },
+    producerGroup: {
+      honored: 'The group that gets the transaction checks. Default: the property `PGROUP`.',
+    },
     'sysFlag bornTimestamp flag': { honored: 'Part of the message.' },
     'properties batch': {
       honored:
@@ -82,9 +84,8 @@ export const REQUEST_HEADERS: Readonly<Record<string, FieldRules>> = {
   'PULL_MESSAGE LITE_PULL_MESSAGE': {
     'consumerGroup topic queueId queueOffset': SUBJECT,
     maxMsgNums: { honored: 'Up to `maxRemotingPullMessages`.' },
-    'sysFlag commitOffset suspendTimeoutMillis': {
-      honored: 'See the [flags of a pull](#flags-of-a-pull).',
-    },
+    'sysFlag commitOffset': { honored: 'See the [flags of a pull](#flags-of-a-pull).' },
+    suspendTimeoutMillis: { honored: 'The long polling time.', missing: 1_000 },
     'subscription expressionType subVersion': FILTER,
     liteTopic: LITE_OFFSETS,
     maxMsgBytes: { noEffect: "The broker's own limit applies, as in RocketMQ." },
@@ -93,9 +94,11 @@ export const REQUEST_HEADERS: Readonly<Record<string, FieldRules>> = {
     },
   },
   POP_MESSAGE: {
-    'consumerGroup topic queueId': SUBJECT,
-    'maxMsgNums invisibleTime pollTime': {
-      honored: 'The batch size, the invisible duration and the long polling time.',
+    'consumerGroup topic': SUBJECT,
+    maxMsgNums: { honored: 'The batch size.' },
+    'queueId invisibleTime pollTime': {
+      honored: 'The queue (-1 for all), the invisible duration and the long polling time.',
+      missing: 0,
     },
     'exp expType': FILTER,
     initMode: {
@@ -119,7 +122,10 @@ export const REQUEST_HEADERS: Readonly<Record<string, FieldRules>> = {
   },
   CONSUMER_SEND_MSG_BACK: {
     'group offset': SUBJECT,
-    'delayLevel maxReconsumeTimes': { honored: 'Select the delay of the retry, or a dead letter.' },
+    'delayLevel maxReconsumeTimes': {
+      honored:
+        "Select the delay of the retry, or a dead letter. As in RocketMQ, the group's limit applies to a client whose version is missing or before 3.4.9.",
+    },
     originMsgId: { honored: 'Identifies the message after a promotion or a restore.' },
     originTopic: { noEffect: 'The broker reads it from the stored message.' },
     unitMode: UNIT_MODE,

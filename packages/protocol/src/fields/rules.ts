@@ -20,8 +20,14 @@ interface RefusedRule {
   readonly bits?: number;
 }
 
+interface HonoredRule {
+  readonly honored: string;
+  /** For a header field that RocketMQ does not require: its value if a client leaves it out. */
+  readonly missing?: number;
+}
+
 /** The treatment of a field. The texts of `honored` and `noEffect` are Markdown. */
-export type FieldRule = { readonly honored: string } | { readonly noEffect: string } | RefusedRule;
+export type FieldRule = HonoredRule | { readonly noEffect: string } | RefusedRule;
 
 /** A key is the names of the fields that share a rule, separated by spaces. */
 export type FieldRules = Readonly<Record<string, FieldRule>>;
@@ -43,6 +49,13 @@ export function byFieldName<T>(rows: Readonly<Record<string, T>>): [name: string
 /** The refused fields of a section. On the message path, compute them once. */
 export function refusalsOf(rules: FieldRules): Refusal[] {
   return byFieldName(rules).flatMap(([name, rule]) => ('refused' in rule ? { name, ...rule } : []));
+}
+
+/** The values of the missing fields of a section. */
+export function defaultsOf(rules: FieldRules): Readonly<Record<string, number>> {
+  return Object.fromEntries(
+    byFieldName(rules).flatMap(([name, rule]) => ('missing' in rule ? [[name, rule.missing]] : [])),
+  );
 }
 
 /** @throws MqError with `code`, unless the value is missing or accepted */

@@ -74,19 +74,26 @@ export function sentProperties({ code, fields }: Pick<Frame, 'code' | 'fields'>)
 export function decodeSendHeader({ code, fields }: Pick<Frame, 'code' | 'fields'>): SendHeader {
   const values = new Values(fields);
   const long = hasLongNames(code);
+  const properties = values.text(long ? 'properties' : 'i', '');
   return {
-    producerGroup: values.label(long ? 'producerGroup' : 'a'),
+    producerGroup: values.label(long ? 'producerGroup' : 'a', '') || groupIn(properties),
     topic: values.topic(long ? 'topic' : 'b'),
     queues: values.integer(long ? 'defaultTopicQueueNums' : 'd', 4),
     queueId: values.integer(long ? 'queueId' : 'e'),
     sysFlag: values.integer(long ? 'sysFlag' : 'f') | 0,
     bornTimestampMs: values.between(long ? 'bornTimestamp' : 'g', 0, Number.MAX_SAFE_INTEGER),
     flag: values.integer(long ? 'flag' : 'h') | 0,
-    properties: values.text(long ? 'properties' : 'i', ''),
+    properties,
     retries: values.between(long ? 'reconsumeTimes' : 'j', 0, INT32_MAX, 0),
     retriesMax: values.integer(long ? 'maxReconsumeTimes' : 'l', -1),
     isBatch: code === requestCode.SEND_BATCH_MESSAGE || values.flag(long ? 'batch' : 'm'),
   };
+}
+
+/** The producer group of a send whose header names none. RocketMQ reads only this property. */
+function groupIn(properties: string): string {
+  const name = propertyName.PRODUCER_GROUP;
+  return new Values({ [name]: parseProperties(properties).get(name) }).label(name, '');
 }
 
 /**

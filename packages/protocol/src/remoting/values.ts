@@ -1,7 +1,9 @@
 import { MqError } from '@raftmq/base';
-import { type FrameContent } from '@raftmq/rpc';
+import { type Frame, type FrameContent } from '@raftmq/rpc';
+import { REQUEST_HEADERS } from '../fields/remoting-fields.js';
+import { byFieldName, defaultsOf } from '../fields/rules.js';
 import { checkGroupName, checkTopicName, TRACE_TOPIC } from '../model/names.js';
-import { responseCode } from './codes.js';
+import { requestCode, responseCode } from './codes.js';
 import { checkJsonShape, SMALL_JSON_BYTES_MAX } from './json-shape.js';
 import { joinedText, type TextPieces } from './long-response.js';
 
@@ -15,6 +17,16 @@ const JSON_BODY_BYTES_MAX = 1024 * 1024;
 const LABEL_LENGTH_MAX = 255;
 const SETTING_BYTES_MAX = 1_024;
 
+type HeaderDefaults = ReturnType<typeof defaultsOf>;
+
+/** By the request code as a binary header has it, in 16 bits. */
+const HEADER_DEFAULTS: ReadonlyMap<number, HeaderDefaults> = new Map(
+  byFieldName(REQUEST_HEADERS).map(([name, rules]) => [
+    requestCode[name as keyof typeof requestCode] & 0xffff,
+    defaultsOf(rules),
+  ]),
+);
+
 /** The permission check, the handler and the audit log each read the body of a request. */
 let lastLarge: { readonly body: Buffer; readonly values: Values } | null = null;
 
@@ -22,14 +34,15 @@ let lastLarge: { readonly body: Buffer; readonly values: Values } | null = null;
  * Typed access to the fields of a remoting header or of an object in a JSON body. The methods throw
  * MqError BAD_REQUEST for a value of the wrong type, or a missing value without a default.
  *
- * As in RocketMQ, the names of a header match exactly, and those of a JSON body in any case. Only
- * {@link raw} finds a field, so the permission check, the handler and the audit log read the same one.
+ * As in RocketMQ, the names of a header match exactly, and those of a JSON body in any case, also snake case.
+ * Only {@link raw} finds a field, so the permission check, the handler and the audit log read the same one.
  */
 export class Values {
   readonly #values: Readonly<Record<string, unknown>>;
   readonly #source: 'header' | 'body';
+  readonly #defaults: HeaderDefaults | undefined;
 
-  constructor(values: unknown, source: 'header' | 'body' = 'header') {
+  constructor(values: unknown, source: 'header' | 'body' = 'header', defaults?: HeaderDefaults) {
     // A list would have a field for each item. Some encoders write an empty object as `[]`.
     if (
       typeof values !== 'object' ||
@@ -39,6 +52,12 @@ export class Values {
       throw new MqError('BAD_REQUEST', 'a JSON object is missing in the body');
     this.#values = values as Record<string, unknown>;
     this.#source = source;
+    this.#defaults = defaults;
+  }
+
+  /** The header of a request. A missing field has its `missing` value of the field table. */
+  static ofHeader({ code, fields }: Pick<Frame, 'code' | 'fields'>): Values {
+    return new Values(fields, 'header', HEADER_DEFAULTS.get(code & 0xffff));
   }
 
   static ofJson(body: Buffer): Values {
@@ -113,7 +132,7 @@ export class Values {
     let found = name;
     if (this.#source === 'body')
       for (const given in this.#values) if (isSameName(given, name)) found = given;
-    return this.#values[found] ?? undefined;
+    return this.#values[found] ?? this.#defaults?.[name];
   }
 
   /** The first field that is not null and has none of these names. */
@@ -165,8 +184,12 @@ export class Values {
   }
 }
 
-function isSameName(a: string, b: string): boolean {
-  return a.length === b.length && (a === b || a.toLowerCase() === b.toLowerCase());
+/** Ignores the case, and the underscores of a name in snake case. */
+function isSameName(given: string, name: string): boolean {
+  if (given === name) return true;
+  const mayBeSnake = given.length > name.length && given.length < 2 * name.length;
+  const joined = mayBeSnake && given.includes('_') ? given.replaceAll('_', '') : given;
+  return joined.length === name.length && joined.toLowerCase() === name.toLowerCase();
 }
 
 function wrong(name: string, kind: string): MqError {

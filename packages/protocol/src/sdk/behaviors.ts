@@ -129,6 +129,7 @@ export const grpcSdk = {
 
 /** The version codes of RocketMQ releases in remoting frames. */
 const V4_0_0 = 212;
+const V3_4_9 = 121;
 const V4_9_3 = 399;
 const V4_9_4 = 401;
 const V4_9_8 = 409;
@@ -158,6 +159,8 @@ export const remotingSdk = {
     language === 'GO' || (language === 'JAVA' && version >= V4_0_0),
   /** Takes any response to a send-back for success. Only a timeout makes it keep the message. */
   ignoresSendBackErrors: only('GO'),
+  /** RocketMQ ignores the `maxReconsumeTimes` of older clients, and of those that name no version. */
+  setsRetryLimit: ({ version }: { readonly version: number }): boolean => version >= V3_4_9,
   /** What it can decompress. */
   bodyReader: ({ language, version }: Client & { readonly version: number }): BodyReader =>
     language === 'JAVA' && version >= V4_9_4 ? JAVA_REMOTING_READER : ZLIB_READER,

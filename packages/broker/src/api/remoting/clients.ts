@@ -263,8 +263,8 @@ function claimOf(
   const named = new Map<string, object>();
   for (const queue of body.objects('mqSet')) {
     const topic = queue.topic();
-    const queueId = queue.integer('queueId');
-    if (queue.text('brokerName') === brokerName)
+    const queueId = queue.integer('queueId', 0);
+    if (queue.text('brokerName', brokerName) === brokerName)
       named.set(`${topic}/${queueId}`, { brokerName, queueId, topic });
   }
   const queues = [...named.keys()];

@@ -150,7 +150,7 @@ function allocationOf<T>(
 async function pop(services: RemotingServices, call: Call): Promise<FrameContent> {
   const { fields, envelope, signal } = call;
   const { group, topic, queueId } = await consumedQueue(services, call);
-  const invisibleTime = fields.between('invisibleTime', 1, consumeLimits.invisibleMsMax);
+  const invisibleTime = fields.between('invisibleTime', 0, consumeLimits.invisibleMsMax) || 1;
   if (fields.flag('order') && !groupBehavior(services, group).fifo)
     throw new MqError(
       'PRECONDITION_FAILED',

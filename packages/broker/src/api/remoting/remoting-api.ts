@@ -153,7 +153,7 @@ export class RemotingApi {
   readonly handler: GuardedRemotingHandler = (request, connection, caller, signal) => {
     const deadlineMs = this.#services.clock.wallMs() + TIMEOUT_MS;
     const { peer, id: connectionId } = connection;
-    const fields = new Values(request.fields);
+    const fields = Values.ofHeader(request);
     const call = {
       request,
       fields,
@@ -451,7 +451,7 @@ export class RemotingApi {
       caller.reauthorize(request);
       const { connectionId } = forwarded;
       const envelope = forwarded.envelope ?? EMPTY_ENVELOPE;
-      const fields = new Values(request.fields);
+      const fields = Values.ofHeader(request);
       const serve = (signal: CallContext['signal']): Promise<LeaderResponse> =>
         this.#respond(
           { request, fields, envelope, peer, caller, connectionId, signal, deadlineMs, send: null },

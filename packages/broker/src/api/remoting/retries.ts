@@ -12,6 +12,7 @@ import {
   PLAIN_READER,
   prepareStoredMessage,
   propertyName,
+  remotingSdk,
   reservedPropertyNames,
   retryTopic,
   retryWaitMs,
@@ -101,7 +102,8 @@ async function sendBack(services: RemotingServices, call: Call): Promise<FrameCo
     );
   const retries = Math.min(storedReconsumeTimes(failed) + 1, 0x7fff_ffff);
   const isDead =
-    level < 0 || retries > retriesMax(services, group, fields.integer('maxReconsumeTimes', -1));
+    level < 0 ||
+    retries > retriesMax(services, call, group, fields.integer('maxReconsumeTimes', -1));
   const topic = isDead ? deadLetterTopic(group) : retryTopic(group);
   await openGroupTopic(services, call, group, topic);
   const copies = messaging.failedCopies;
@@ -169,7 +171,7 @@ export async function retriedMessages(
   const group = groupOfGroupTopic(header.topic) ?? '';
   const isDead =
     header.topic !== retryTopic(group) ||
-    retries > retriesMax(services, group, header.retriesMax) ||
+    retries > retriesMax(services, call, group, header.retriesMax) ||
     services.messaging.consumerTable.hasLocks(group);
   const topic = isDead ? deadLetterTopic(group) : header.topic;
   services.messaging.lanes.checkWrite(group);
@@ -310,8 +312,14 @@ function sentCopy(record: Buffer, delayMs = 0): SentMessage {
   return { ...decodeStoredMessage(record), ...unplaced, record, delayMs };
 }
 
-function retriesMax(services: RemotingServices, group: string, requested: number): number {
-  return requested >= 0 ? requested : groupBehavior(services, group).maxAttempts - 1;
+function retriesMax(
+  services: RemotingServices,
+  { request }: Call,
+  group: string,
+  requested: number,
+): number {
+  const isSet = requested >= 0 && remotingSdk.setsRetryLimit(request);
+  return isSet ? requested : groupBehavior(services, group).maxAttempts - 1;
 }
 
 function waitMs(services: RemotingServices, group: string, level: number, retries: number): number {
