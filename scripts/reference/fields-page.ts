@@ -4,6 +4,7 @@ import {
   GROUP_FIELDS,
   GRPC_MESSAGES,
   MESSAGE_PROPERTIES,
+  MISSING_FIELDS,
   PULL_FLAGS,
   REQUEST_HEADERS,
   SEND_FLAGS,
@@ -21,6 +22,7 @@ const TARGET = 'What the request applies to.';
 const list = (names: string): string => names.split(' ').map(code).join(', ');
 
 function cellsOf(rule: FieldRule): string[] {
+  if ('missing' in rule) return ['Honored', `${rule.honored} Default: ${rule.missing}.`];
   if ('honored' in rule) return ['Honored', rule.honored === TARGET ? '' : rule.honored];
   if ('noEffect' in rule) return ['No effect', rule.noEffect];
   const except = rule.except === undefined ? '' : `, except ${code(rule.except)}`;
@@ -66,6 +68,12 @@ export function fieldsPage(): string {
     flat(SEND_FLAGS),
     '### Flags of a pull',
     flat(PULL_FLAGS),
+    '### Missing fields',
+    'Some clients leave out fields, or write their names in another case. If RocketMQ 4.9 or 5.5 serves such a request, RaftMQ serves it with the same meaning, except in the cases below. The names of a JSON frame header and of a JSON body match in any case, and those of a body also in snake case. The names in `extFields` and those of properties match exactly. A [test](../../test/smoke/request-variants.test.ts) compares the requests that applications send.',
+    table(
+      ['Request', 'Missing field', 'RocketMQ', 'RaftMQ, and its guarantee'],
+      MISSING_FIELDS.map((one) => [one.request, code(one.field), one.rocketMq, one.raftMq]),
+    ),
     '## gRPC requests',
     nested('Message', GRPC_MESSAGES),
   );

@@ -183,6 +183,7 @@ export const WEEKLY: Readonly<Record<string, Row>> = {
   'message-properties': ['untimed', 4, 'packages/protocol/src/stored'],
   migration: ['untimed', 4, ...cli('copy')],
   regression: ['exclusive', 3],
+  'request-variants': ['untimed', 5, ...conformance('request-variants')],
   'rocketmq-benchmarks': ['timed', 4],
   'rocketmq-examples': ['timed', 8, ...conformance('java-examples')],
   'rocketmq-metrics': ['untimed', 3, ...base('observability')],
