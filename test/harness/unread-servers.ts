@@ -57,7 +57,9 @@ export const SERVER_KINDS: readonly string[] = Object.keys(SERVERS);
  * @param name one of {@link SERVER_KINDS}
  * @returns the process and its metrics port; `port` is where `mqnamesrv` listens
  */
-export async function startUnread(name: string): Promise<{ child: ChildProcess; metrics: number; port: number }> {
+export async function startUnread(
+  name: string,
+): Promise<{ child: ChildProcess; metrics: number; port: number }> {
   const directory = temporaryDirectory();
   const { metrics, grpc, raft } = autoClose(await reservePorts());
   const fill = join(directory, 'fill.js');

@@ -55,7 +55,12 @@ function outcomeOfError(error: unknown): Outcome {
   return outcomeOfStatus({ code: isMqError(error) ? error.status : 0, message: errorText(error) });
 }
 
-async function record(log: AuditLog, caller: Caller, outcome: Outcome, read: () => Change | null): Promise<void> {
+async function record(
+  log: AuditLog,
+  caller: Caller,
+  outcome: Outcome,
+  read: () => Change | null,
+): Promise<void> {
   let change: Change | null;
   try {
     change = read();

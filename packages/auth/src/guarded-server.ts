@@ -4,12 +4,7 @@
  * lost access, and keeps the requests of unauthenticated connections small.
  */
 
-import {
-  assert,
-  systemClock,
-  type CancelSignal,
-  type MqError,
-} from '@raftmq/base';
+import { assert, systemClock, type CancelSignal, type MqError } from '@raftmq/base';
 import {
   HEALTH_SERVICE,
   MethodMemory,

@@ -16,7 +16,7 @@ test('a requested round reads the other brokers, also while the log still counts
     freshness: { isCurrent: true, confirm: () => undefined },
     brokers: () => Promise.resolve(['127.0.0.1:1']),
     channel: () => ({ service: () => ({}) }) as unknown as RpcChannel,
-    audit: { changed: () => undefined },
+    audit: { changed: () => Promise.resolve() },
     clock: systemClock,
     logger: silentLogger,
   });

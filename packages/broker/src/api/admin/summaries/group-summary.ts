@@ -436,7 +436,10 @@ export class GroupSummaries {
       blocker: worst?.message ?? null,
       blockerKind: worst?.kind ?? blockerKind.NONE,
       unservedMs: this.#unservedMs(queues, pass),
-      lateAfterMs: lateAfterMs(queues.flatMap(({ head }) => head ?? []), this.#limits(group, pass)),
+      lateAfterMs: lateAfterMs(
+        queues.flatMap(({ head }) => head ?? []),
+        this.#limits(group, pass),
+      ),
       unsubscribed: isUnsubscribed(source, name, topic),
       waitReason: await this.#waitReason(name, lagging, pass),
     };

@@ -1,6 +1,12 @@
 import { describe, expect, test } from '@jest/globals';
 import { type TopicRow } from '../../../state/tables/tables.js';
-import { blockerKind, classifyHeads, lateAfterMs, stallLimits, type QueueHead } from './blockers.js';
+import {
+  blockerKind,
+  classifyHeads,
+  lateAfterMs,
+  stallLimits,
+  type QueueHead,
+} from './blockers.js';
 import { RECENT_DEAD_LETTERS_MS, RecentDeadLetters } from './recent-dead-letters.js';
 import { SAMPLE_INTERVAL_MS, SampleTable, SERIES_MAX } from './sample-table.js';
 import { SharedResult } from './shared-result.js';
