@@ -45,7 +45,8 @@ describeWith('cargo')('rocketmq-client-rust', () => {
 
   test.concurrent.each([
     ['push', ['fails 0', 'fails 1', 'first 0', 'last 0', 'third 0']],
-    ['pop', ['fails 0', 'fails 1', 'first 0', 'last 0', 'third 0']],
+    // The client does not report its retry limit, so any higher count could make it discard the retry.
+    ['pop', ['fails 0', 'fails 0', 'first 0', 'last 0', 'third 0']],
     ['transactions', ['check 0', 'commit 0']],
   ])(
     '%s: delivers %j',

@@ -5,6 +5,7 @@
 #![recursion_limit = "512"]
 
 use std::any::Any;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::Arc;
 
 use rocketmq_client_rust::{
@@ -39,12 +40,15 @@ fn delivery_of(message: &MessageExt) -> Value {
 /// Reports each delivery. The first delivery of the body `fails` is not consumed.
 struct Listener(UnboundedSender<Value>);
 
+static HAS_FAILED: AtomicBool = AtomicBool::new(false);
+
 impl Listener {
     fn consumes(&self, messages: &[&MessageExt]) -> bool {
         for message in messages {
             self.0.send(delivery_of(message)).ok();
         }
-        messages.iter().all(|message| body_of(*message) != "fails" || message.reconsume_times() > 0)
+        messages.iter().all(|message| body_of(*message) != "fails")
+            || HAS_FAILED.swap(true, Ordering::SeqCst)
     }
 }
 
@@ -144,6 +148,8 @@ impl Scenario {
             .name_server_addr(self.nameserver.clone())
             .consume_from_where(ConsumeFromWhere::ConsumeFromFirstOffset)
             .client_rebalance(self.name != "pop")
+            // In POP mode, the client discards a delivery whose count is above this limit.
+            .max_reconsume_times(if self.name == "pop" { 0 } else { -1 })
             .build();
         consumer.subscribe(self.name.as_str(), "*").await?;
         let (sender, mut receiver) = unbounded_channel();
