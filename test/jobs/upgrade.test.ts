@@ -10,6 +10,10 @@ import { FORMAT_VERSION_MAX } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, type MessageView, type SimpleConsumer } from '@raftmq/client';
 import { messagesIn } from '@raftmq/protocol';
+import {
+  EMPTY_ENVELOPE,
+  encodeEnvelope,
+} from '../../packages/broker/src/cluster/forwarding/envelope.js';
 import { BASELINES, buildCommit, launcherOf, launcherWithFormat } from '../baseline.js';
 import { CHECKOUT } from '../checkout.js';
 import { archiveLog } from '../harness/archive-log.js';
@@ -549,6 +553,64 @@ fromEach(
     expect(await node!.metric('raftmq_timers_pending')).toBe(0);
     const { fields } = await cluster.remoting().ok('QUERY_CONSUMER_OFFSET', queue);
     expect(fields['offset']).toBe('3');
+  },
+);
+
+fromEach(
+  '$name: a queue lock holds while the builds take turns as the leader, and after finalizing',
+  async ({ commit }) => {
+    const old = launchers.get(commit)!;
+    const group = await createGroup('broker-a', 3);
+    await restartAll(group, old);
+    await cluster.createTopic('steps');
+    await restartAll([group[0]!], RAFTMQ);
+    const mqSet = [{ topic: 'steps', brokerName: 'broker-a', queueId: 0 }];
+    const lock = (clientId: string): Promise<unknown> =>
+      cluster.remoting().json('LOCK_BATCH_MQ', {}, { consumerGroup: 'g', clientId, mqSet });
+    const renew = async (): Promise<void> =>
+      expect(await lock('owner')).toEqual({ lockOKMQSet: mqSet });
+    const lead = async (node: ClusterNode): Promise<void> => {
+      if ((await cluster.converged()) !== node)
+        await cluster.run('raft', 'transfer', 'broker-a', '--to', String(node.id));
+    };
+
+    await lead(group[1]!);
+    for (const node of [group[0]!, group[2]!]) {
+      await renew();
+      await lead(node);
+      expect(await lock('other')).toEqual({ lockOKMQSet: [] });
+    }
+    for (const node of group.slice(1)) await restartAll([node], RAFTMQ);
+    await cluster.converged();
+    await cluster.admin.cluster.finalizeUpgrade();
+    await renew();
+    await restartAll(group, RAFTMQ);
+    expect(await lock('other')).toEqual({ lockOKMQSet: [] });
+  },
+);
+
+fromEach(
+  '$name: a leader of the old build refuses the report of a failed receive, and keeps its leases',
+  async ({ commit }) => {
+    const [node] = await createGroup('broker-a', 1);
+    await restartAll([node!], launchers.get(commit)!);
+    await cluster.createTopic('held');
+    await (await cluster.producer()).send({ topic: 'held', body: 'x' });
+    const holder = await memberOf(cluster, 'held');
+    expect(await holder.receive(1, HOUR_MS)).toHaveLength(1);
+    const report = (): Promise<string> => {
+      const follower = cluster.grpc(node);
+      const failedReceive = { attemptId: 'attempt', pollingMs: 30_000 };
+      follower.headers['x-raftmq-forwarded'] = '1';
+      follower.headers['x-raftmq-envelope'] = encodeEnvelope({ ...EMPTY_ENVELOPE, failedReceive });
+      const names = { group: { name: 'held' }, topic: { name: 'held' } };
+      return follower.outcome('ChangeInvisibleDuration', { ...names, suspend: true });
+    };
+
+    expect(await report()).toMatch(/^400/);
+    expect(await holder.receive(1, HOUR_MS)).toEqual([]);
+    await restartAll([node!], RAFTMQ);
+    expect(await report()).toMatch(/^20000/);
   },
 );
 
