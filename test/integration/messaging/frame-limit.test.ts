@@ -37,14 +37,14 @@ beforeAll(async () => {
   grpc = autoClose(new Client((await cluster.leader()).grpc, credentials.createInsecure()));
 });
 
-function call(language: string, name: string, request: object): Promise<Response[]> {
+function call(language: string, name: string, request: object, client = grpc): Promise<Response[]> {
   const method = loadService(MESSAGING).get(name)!;
   const metadata = new Metadata();
   metadata.set('x-mq-client-id', 'test');
   metadata.set('x-mq-language', language);
   const encode = (one: object) => method.request.encode(one);
   const decode = (bytes: Buffer) => method.response.decode(bytes);
-  return grpc.makeServerStreamRequest(method.path, encode, decode, request, metadata).toArray();
+  return client.makeServerStreamRequest(method.path, encode, decode, request, metadata).toArray();
 }
 
 async function send(language: string, name: string, body: Buffer, system = {}, user = {}) {
@@ -167,6 +167,18 @@ test.each(['remoting', 'JAVA', 'COBOL'])(
     expect(stored!.body.equals(random)).toBe(true);
   },
 );
+
+test('an unknown SDK, whose limit is only assumed, pulls the whole body', async () => {
+  await cluster.createTopic('assumed');
+  await cluster.remoting().send('assumed', random);
+  const unlimited = { 'grpc.max_receive_message_length': -1 };
+  const client = autoClose(
+    new Client((await cluster.leader()).grpc, credentials.createInsecure(), unlimited),
+  );
+  const request = { ...queue('assumed', 'pullers'), offset: 0 };
+  const pulled = await call('COBOL', 'PullMessage', request, client);
+  expect(pulled.find((one) => one.message)!.message!.body.equals(random)).toBe(true);
+});
 
 test('a higher maxMessageBytes lets the Node.js SDK send to consumers that accept more', async () => {
   await cluster.createTopic('raised');

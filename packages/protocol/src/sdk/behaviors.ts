@@ -24,13 +24,15 @@ export interface BodyReader {
   readonly large: 'gzip' | 'zlib' | null;
   /** The largest response that it accepts, or the largest that a broker sends. */
   readonly frameBytesMax: number;
+  /** Its SDK is unknown, and may accept larger responses. */
+  readonly isFrameAssumed?: true;
 }
 
 /** The default of gRPC libraries, which some SDKs keep. */
 const SMALL_FRAMES = { frameBytesMax: consumeLimits.receiveFrameSizeBytesMax };
 const LARGE_FRAMES = { frameBytesMax: largeMessageLimits.frameBytesMax };
 
-/** A gRPC client that decompresses nothing, such as the Rust SDK, or whose language is unknown. */
+/** A gRPC client that decompresses nothing, such as the Rust SDK. */
 export const PLAIN_READER: BodyReader = { stored: [], large: null, ...SMALL_FRAMES };
 /** Every remoting client reads zlib. */
 export const ZLIB_READER: BodyReader = { stored: ['zlib'], large: 'zlib', ...LARGE_FRAMES };
@@ -54,14 +56,14 @@ const GRPC_READERS: Readonly<Record<ClientLanguage, BodyReader>> = {
   NODE_JS: { stored: [], large: 'gzip', ...SMALL_FRAMES },
   PYTHON: { stored: [], large: 'gzip', ...LARGE_FRAMES },
   RUST: PLAIN_READER,
-  OTHER: PLAIN_READER,
+  OTHER: { ...PLAIN_READER, isFrameAssumed: true },
 };
 
 /** The behaviors of the gRPC SDKs. */
 export const grpcSdk = {
   /** What it can decompress. */
   bodyReader: ({ language }: Client): BodyReader =>
-    GRPC_READERS[language as ClientLanguage] ?? PLAIN_READER,
+    GRPC_READERS[language as ClientLanguage] ?? GRPC_READERS.OTHER,
   /** Is known to fail a response above 4 MiB. The limit of an unknown SDK is only assumed. */
   failsLargeResponses: only('NODE_JS', 'DOTNET', 'RUST'),
   /** The cheapest body digest that it supports. The SDKs spell a CRC32 differently. */

@@ -58,7 +58,7 @@ const compressors = { gzip: promisify(gzip), zlib: promisify(deflate) } as const
 interface ConvertedRecord {
   /**
    * After an error: the stored bytes, declared uncompressed, with {@link BODY_ERROR_PROPERTY}. If they
-   * exceed the reader's frame, the body is empty, because the reader would fail the whole response.
+   * exceed a known frame limit, the body is empty, because the reader would fail the whole response.
    */
   readonly record: Buffer;
   /** Why the body could not be converted; otherwise null. */
@@ -228,7 +228,7 @@ export class BodyConverter {
       const property = `${BODY_ERROR_PROPERTY}\x01${error}\x02`;
       const { reconsumeTimes } = decodeStoredMessage(record);
       const marked = recordOfDelivery(raw, property, reconsumeTimes) ?? raw;
-      const fits = fitsFrame(reader, marked);
+      const fits = reader.isFrameAssumed === true || fitsFrame(reader, marked);
       return { record: fits ? marked : recordWithBody(marked, Buffer.alloc(0), null), error };
     }
   }
