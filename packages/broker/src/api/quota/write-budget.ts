@@ -62,6 +62,14 @@ export class WriteBudget {
   }
 
   /**
+   * Charges the size of a log entry whose request has been admitted as one write.
+   * @throws MqError TOO_MANY_REQUESTS
+   */
+  admitSize(user: ShareUser, sizeBytes: number): void {
+    if (sizeBytes >= BYTES_PER_WRITE) this.admit(user, Math.floor(sizeBytes / BYTES_PER_WRITE));
+  }
+
+  /**
    * Charges a metadata record by its size.
    * @param isForced charges it even if nothing is left
    * @returns false if it must be written later

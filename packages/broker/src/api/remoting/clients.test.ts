@@ -15,6 +15,7 @@ test.each([true, false])(
     const services = {
       clock,
       messaging: { role },
+      quotas: { writes: { admitSize: () => undefined } },
       largeSends: new LargeSends(clock),
       orderlyLocks: { lock: note('lock'), unlock: note('unlock') },
     } as unknown as RemotingServices;

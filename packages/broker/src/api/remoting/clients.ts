@@ -253,10 +253,13 @@ function membershipOf(consumer: Values): Membership {
   };
 }
 
-/** @returns the claim, and its queues in the client's `MessageQueue` format */
+/**
+ * Reads a claim, and charges its user for the queue names, which are written to the log.
+ * @returns the claim, and its queues in the client's `MessageQueue` format
+ */
 function claimOf(
-  { ownGroup: brokerName, messaging }: RemotingServices,
-  { request }: Call,
+  { ownGroup: brokerName, messaging, quotas }: RemotingServices,
+  { request, caller }: Call,
 ): { claim: QueueClaim; named: Map<string, object> } {
   if (!messaging.role.writable) throw notLeading();
   const body = lockBody(request.body);
@@ -268,6 +271,8 @@ function claimOf(
       named.set(`${topic}/${queueId}`, { brokerName, queueId, topic });
   }
   const queues = [...named.keys()];
+  const sizeBytes = queues.reduce((sum, name) => sum + name.length, 0);
+  quotas.writes.admitSize(shareUserOf(caller), sizeBytes);
   const requestId = request.opaque >>> 0;
   return {
     claim: { group: body.group(), clientId: body.label('clientId'), queues, requestId },

@@ -8,9 +8,9 @@ import { type RemotingServices } from './call.js';
 import { RemotingApi } from './remoting-api.js';
 
 /** Handles a request without fields from the user `a`. */
-function handle(api: ApiFixture, name: keyof typeof requestCode) {
+function handle(api: ApiFixture, name: keyof typeof requestCode, body = Buffer.alloc(0)) {
   return new RemotingApi(api.services as unknown as RemotingServices).handler(
-    decodeFrame(encodeFrame({ code: requestCode[name] }))!,
+    decodeFrame(encodeFrame({ code: requestCode[name], body }))!,
     { peer: 'host:1', id: 'host:1' } as RemotingConnection,
     { ...INTERNAL_CALLER, userName: 'a', isChecked: true },
     new AbortController().signal,
@@ -31,6 +31,24 @@ test.each([
   });
   const { code } = await handle(api, name);
   expect([code === responseCode.SYSTEM_BUSY, writes.inFlight.heldBy('a')]).toEqual([isRefused, 0]);
+});
+
+test.each([
+  ['LOCK_BATCH_MQ', 1, 1],
+  ['LOCK_BATCH_MQ', 10, 6],
+  ['UNLOCK_BATCH_MQ', 10, 6],
+] as const)('%s for %d queue names of 32 bytes costs %d writes', async (name, length, count) => {
+  const api = await ApiFixture.start();
+  const decide = () => Promise.resolve([]);
+  Object.assign(api.services, { orderlyLocks: { lock: decide, unlock: decide } });
+  const admit = jest.spyOn(api.services.quotas.writes, 'admit');
+  const mqSet = Array.from({ length }, (_, queueId) => ({ topic: 't'.repeat(30), queueId }));
+  await handle(
+    api,
+    name,
+    Buffer.from(JSON.stringify({ consumerGroup: 'g', clientId: 'c', mqSet })),
+  );
+  expect(admit.mock.calls.reduce((sum, [, writes = 1]) => sum + writes, 0)).toBe(count);
 });
 
 test.each([
