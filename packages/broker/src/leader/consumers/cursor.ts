@@ -80,6 +80,12 @@ export class Cursor {
     return this.pulledAtMs !== -Infinity || this.nextOffset >= 0;
   }
 
+  /** Whether this is a stale consumer that may still commit `offset`, as its last commit and pull show. */
+  hadPosition(offset: number): boolean {
+    const { isStale, commitOffset, nextOffset } = this;
+    return isStale && commitOffset >= 0 && commitOffset <= offset && offset <= nextOffset;
+  }
+
   transition(event: CursorEvent): void {
     const next = TRANSITIONS[this.phase][event];
     assert(next !== undefined, 'the phase of a cursor allows the event');

@@ -395,6 +395,51 @@ describe.each([
       expect(await commit(PUSH, 3)).toBe(false);
     });
 
+    test('from another host does not pass the messages that a push consumer has pulled', async () => {
+      const away: PullClient = { ...PUSH, clientId: 'away', connectionId: 'away:1/x' };
+      const reconnected: PullClient = { ...VIP, connectionId: 'away:2/x' };
+      await pull(away, 0);
+      a.service.consumerTable.remove('away', 'g');
+      await change();
+      await pull(PUSH, 0);
+      expect([await commit(reconnected, 3), commitOverGrpc(3)]).toEqual([false, false]);
+      expect(await pull({ ...away, connectionId: 'away:2/x' }, 3)).toBe('moved to 0');
+      expect([await commit(VIP, 1), await commit({ ...VIP, kind: 'tool' }, 2)]).toEqual([
+        true,
+        true,
+      ]);
+      await a.clock.advance(1);
+      await pull(EXECUTOR, 2);
+      expect(await commit(DRIVER, 3)).toBe(true);
+    });
+
+    test.each([
+      ['the same host', { ...PUSH, clientId: 'b', connectionId: 'host:3/x' }],
+      ['another host', EXECUTOR],
+    ])(
+      'is refused at the old position of a consumer that returns, after a pull from %s',
+      async (_, successor) => {
+        await pull(PUSH, 0);
+        await commit(PUSH, 2);
+        a.service.consumerTable.remove('a', 'g');
+        await change();
+        await pull(successor, 0);
+        expect([await commit(VIP, 2), await commit(VIP, 3)]).toEqual([false, false]);
+        expect(await pull({ ...PUSH, connectionId: VIP.connectionId }, 3)).toBe('moved to 0');
+      },
+    );
+
+    test('is valid at the old position of a consumer that has restarted', async () => {
+      await pull(LITE_PULL, 0);
+      await commit(VIP, 3);
+      a.service.consumerTable.remove('a', 'g');
+      await change();
+      const restartedVip = { ...VIP, connectionId: 'host:4/x' };
+      await a.service.clientManagedOffsets.start(QUEUE, { ...restartedVip, kind: 'tool' });
+      await pull({ ...LITE_PULL, clientId: 'b', connectionId: 'host:3/x' }, 0);
+      expect([await commit(VIP, 3), await commit(restartedVip, 3)]).toEqual([false, true]);
+    });
+
     test('is not refused because of a consumer of its host that has left', async () => {
       await pull(LITE_PULL, 0);
       a.service.consumerTable.remove('a', 'g');

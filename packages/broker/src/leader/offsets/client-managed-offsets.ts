@@ -390,7 +390,8 @@ export class ClientManagedOffsets {
   /**
    * Finds the consumer of an automatic commit whose connection has neither heartbeats nor pulls, such
    * as the VIP connection of the Java client. The request names no client, so this is the one that
-   * last pulled the queue from the same host, as the same user.
+   * last pulled the queue from the same host, as the same user. An outdated consumer of that host
+   * takes precedence if the offset can be its old position, and the connection has read no newer one.
    */
   #committer(visit: Visit, offset: number): Visit {
     const { consumerTable, groupOffsets } = this.#options;
@@ -400,6 +401,10 @@ export class ClientManagedOffsets {
     for (const [name, cursor] of visit.entry.queues.get(queue.queueId) ?? []) {
       if (isBroadcasting(cursor.kind) || cursor.user !== (client.user ?? null)) continue;
       if (!isSameHost(cursor.connectionId, client.connectionId)) continue;
+      if (visit.cursor.queriedOffset < 0 && cursor.hadPosition(offset)) {
+        owner = cursor;
+        break;
+      }
       // A stale cursor outlasts its consumer by a day.
       if (cursor.isStale && consumerTable.member(name, queue.group) === undefined) continue;
       if (cursor.pulledAtMs >= (owner?.pulledAtMs ?? -Infinity)) owner = cursor;
@@ -537,8 +542,25 @@ export class ClientManagedOffsets {
     getOrInsert(entry.served, queue.queueId, () => new ServedRanges()).add(fromOffset, toOffset);
   }
 
-  #stateOf({ entry, queue, client }: Visit): QueueState {
+  /**
+   * The pulls of the group that count for a client's commits. None do while a push consumer of another
+   * host reads the queue: it commits for itself, and has pulled more than it has finished.
+   */
+  #servedFor({ entry, queue, client }: Visit): ServedRanges | undefined {
+    const served = entry.served.get(queue.queueId);
+    if (served === undefined) return undefined;
+    const reader = this.#lastUsed(
+      queue,
+      (one) => one.hasPulled && !isBroadcasting(one.kind),
+    )?.cursor;
+    const isHeld =
+      reader?.kind === 'clustering-push' && !isSameHost(reader.connectionId, client.connectionId);
+    return isHeld ? undefined : served;
+  }
+
+  #stateOf(visit: Visit): QueueState {
     const { consumeQueues, groupOffsets } = this.#options;
+    const { entry, queue, client } = visit;
     const { topic, queueId } = queue;
     const resetOffset = entry.resetOffsets.get(queueId);
     const changes: Change[] = [];
@@ -564,7 +586,7 @@ export class ClientManagedOffsets {
       committedOffset: groupOffsets.committed(queue),
       changes,
       omittedOffset: entry.hasOmittedConsumers ? movedTo : Infinity,
-      served: entry.served.get(queueId),
+      served: this.#servedFor(visit),
     };
   }
 
