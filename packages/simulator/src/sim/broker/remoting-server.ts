@@ -137,7 +137,7 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
     clock,
     // A second of the simulated clients lasts `secondMs`.
     limits: {
-      ownedMs: ORDERLY_LOCK_LIMITS.ownedMs / (1_000 / secondMs),
+      ownedMs: Math.round(ORDERLY_LOCK_LIMITS.ownedMs / (1_000 / secondMs)),
       followerWaitMs: ORDERLY_LOCK_LIMITS.followerWaitMs / (1_000 / secondMs),
     },
   });

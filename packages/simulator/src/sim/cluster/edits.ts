@@ -608,9 +608,9 @@ export const sourceMutations = {
   'lock-too-short': withRemoting(
     'a queue lock ends 35 s after its renewal, while the listener of its owner may still run',
     [
-      'broker/src/leader/consumers/consumer-table.ts',
-      'nowMs + ownedMs',
-      'nowMs + ownedMs * 35 / 60',
+      'broker/src/cluster/peers/orderly-locks.ts',
+      'user, limits.ownedMs)',
+      'user, Math.round(limits.ownedMs * 35 / 60))',
     ],
   ),
   'other-filters-ignored': inSubscriptions(
