@@ -96,7 +96,8 @@ test.each<[string, (id: string) => Fields]>([
 
 test('a decision that names another producer group or message ends nothing', async () => {
   const topic = await newTopic();
-  const [own, other] = [await begin(topic, 'own'), await begin(topic, 'other')];
+  const own = await begin(topic, 'own');
+  const other = await begin(topic, 'other');
   for (const change of [
     { producerGroup: 'others' },
     { tranStateTableOffset: other['tranStateTableOffset']! },
