@@ -607,11 +607,7 @@ export const sourceMutations = {
   ]),
   'lock-too-short': withRemoting(
     'a queue lock ends 35 s after its renewal, while the listener of its owner may still run',
-    [
-      'broker/src/cluster/peers/orderly-locks.ts',
-      'user, limits.ownedMs)',
-      'user, Math.round(limits.ownedMs * 35 / 60))',
-    ],
+    ['broker/src/cluster/peers/orderly-locks.ts', 'ownedMs: LOCK_OWNED_MS', 'ownedMs: 35000'],
   ),
   'other-filters-ignored': inSubscriptions(
     'a member skips the messages that only another member selects',
