@@ -106,7 +106,7 @@ export interface MessagingServiceOptions {
   readonly state: BrokerStateMachine;
   readonly proposer: Proposer;
   readonly consumeQueues: ConsumeQueueStore;
-  readonly log: LocalLog;
+  readonly log: LocalLog & { readonly lastStoreTimestampMs: GroupMs };
   /** Without it, only the log is read. */
   readonly archive?: ArchiveReader;
   readonly clock: Clock<GroupMs>;
@@ -243,7 +243,11 @@ export class MessagingService implements StateListener {
     this.#offsets = core.offsets;
 
     this.division = groups.division;
-    this.lockKeeper = new LockKeeper({ ...shared, division: groups.division });
+    this.lockKeeper = new LockKeeper({
+      ...shared,
+      division: groups.division,
+      lastEntryAtMs: options.log.lastStoreTimestampMs,
+    });
     this.subscriptions = groups.subscriptions;
     this.cursors = groups.cursors;
     this.groupOffsets = groups.groupOffsets;

@@ -126,8 +126,9 @@ export class ServiceFixture {
     for (const entry of node.log.entries) state.apply(entry, null);
     node.machines.push(state);
     await this.clock.advance(1);
+    const successor = new ServiceFixture(this.clock, node, consumeQueues, state, {});
     node.beginTerm(lostCount > 0);
-    return new ServiceFixture(this.clock, node, consumeQueues, state, {}).#lead();
+    return successor.#lead();
   }
 
   async #lead(): Promise<this> {

@@ -95,16 +95,26 @@ describe('a leader that has only the log', () => {
     expect(await locks.lock(claim(2))).toEqual(['t/0']);
   });
 
-  test('grants the queue of a dead owner 60 s after its last renewal, and no later', async () => {
+  test.each([
+    ['ahead by a day', 86_400_000],
+    ['ahead by half a lock', 30_000],
+  ])('keeps a lock for its remaining time, if it starts with a clock that is %s', async (_, ms) => {
     await locks.lock(claim(1));
     await f.clock.advance(20_000);
-    await locks.lock(claim(1));
-    const endMs = f.clock.nowMs + 60_000;
-    await f.clock.advance(40_000);
+    await f.service.metadata.createGroup('last-entry');
+    f.clock.nowMs += ms;
     lead(await f.successor());
-    await f.clock.advance(endMs - 1 - f.clock.nowMs);
+    await f.clock.advance(39_998);
     expect(await locks.lock(claim(1, 'next'))).toEqual([]);
-    await f.clock.advance(1);
+    await f.clock.advance(2);
+    expect(await locks.lock(claim(1, 'next'))).toEqual(['t/0']);
+  });
+
+  test('does not restore a lock that had expired before its last entry', async () => {
+    await locks.lock(claim(1));
+    await f.clock.advance(60_000);
+    await f.service.metadata.createGroup('last-entry');
+    lead(await f.successor());
     expect(await locks.lock(claim(1, 'next'))).toEqual(['t/0']);
   });
 
@@ -116,6 +126,20 @@ describe('a leader that has only the log', () => {
     await locks.unlock(claim(2));
     expect(await locks.lock(claim(2, 'next'))).toEqual(['t/0', 't/1']);
   });
+});
+
+test('after a failover, the queue of a dead owner is free 60 s after its last renewal, and no later', async () => {
+  await locks.lock(claim(1));
+  await f.clock.advance(20_000);
+  await locks.lock(claim(1));
+  f.state.roleChanged({ role: 'follower', term: 1, leaderId: null, writable: false });
+  await f.clock.advance(40_000);
+  f.node.beginTerm(false);
+  f.state.roleChanged({ role: 'leader', term: 1, leaderId: 0, writable: true });
+  await f.clock.advance(19_999);
+  expect(await locks.lock(claim(1, 'next'))).toEqual([]);
+  await f.clock.advance(1);
+  expect(await locks.lock(claim(1, 'next'))).toEqual(['t/0']);
 });
 
 test('a leader that cannot commit grants no lock', async () => {

@@ -1,14 +1,15 @@
-import { type ShareUser } from '@raftmq/base';
+import { type GroupMs, type ShareUser } from '@raftmq/base';
 import { type GroupQueue } from '../../messaging.js';
 import { LOCKS_FORMAT_VERSION, type QueueClaim } from '../../state/commands/index.js';
 import { type LeaderContext } from '../common/context.js';
 import { type ConsumerTable } from '../consumers/consumer-table.js';
-import { LOCK_OWNED_MS } from '../consumers/timings.js';
 import { type QueueDivision } from './queue-division.js';
 
 interface LockKeeperOptions extends LeaderContext {
   readonly consumerTable: ConsumerTable;
   readonly division: QueueDivision;
+  /** The timestamp of the last entry that the log had when this replica started. */
+  readonly lastEntryAtMs: GroupMs;
 }
 
 /** Writes queue locks to the log, and copies them into the `ConsumerTable` of every replica. */
@@ -17,10 +18,10 @@ export class LockKeeper {
 
   constructor(options: LockKeeperOptions) {
     this.#options = options;
-    const { tables, clock } = options;
-    // A replica that has just started may not know the group time yet.
+    const { tables, lastEntryAtMs } = options;
+    // After a start, the clock may be ahead by any amount, so only entries show that time has passed.
     const remainingMs = (untilMs: number): number =>
-      Math.min(untilMs - clock.wallMs(), LOCK_OWNED_MS);
+      untilMs - Math.max(lastEntryAtMs, tables.appliedAtMs);
     for (const { group, queue, grant } of tables.locks.rows()) {
       const claim = { group, clientId: grant.clientId, queues: [queue] };
       this.note(claim, grant.user, remainingMs(grant.untilMs));

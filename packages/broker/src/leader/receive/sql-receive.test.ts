@@ -31,6 +31,7 @@ class EvictingLog implements RecordLog {
   readonly entryAt = (): Promise<null> => Promise.resolve(null);
   readonly endPosition = Number.MAX_SAFE_INTEGER;
   readonly firstPosition = 0;
+  readonly lastStoreTimestampMs = 0;
   warm: (position: number) => boolean = () => true;
   reads = 0;
   readsAtOnce = 0;
