@@ -217,3 +217,17 @@ test('locks from before an upgrade are not in the log, and last until they are r
   lead(await f.successor());
   expect(await locks.lock(claim(2, 'third'))).toEqual([]);
 });
+
+test('the stored form of a lock stays as in format version 12', () => {
+  const bytes = Buffer.from('0101630161e0d4030507e807', 'hex');
+  const { locks: table } = new Tables(new MemoryStateStore());
+  table.load('g', 't/0', bytes);
+  expect(table.grantOf('g', 't/0', 0)).toEqual({
+    clientId: 'c',
+    user: 'a',
+    untilMs: 60_000,
+    position: 5,
+    request: { id: 7, atMs: 1_000 },
+  });
+  expect([...table.rows()].map((row) => row.encode())).toEqual([bytes]);
+});
