@@ -24,7 +24,12 @@ const SETTINGS = { retentionBytes: '1GiB', segmentSizeBytes: '128MiB', accessCon
 const TOPIC = 'bench';
 /** The throughput without overload is the median of this many runs. */
 const CALM_RUNS = 3;
-const CALM_DURATION = '10s';
+const CALM_SECONDS = 10;
+/**
+ * The first GiB is stored at another cost than the rest: the leader does not archive or delete yet,
+ * and the page cache still grows. The rates before and after the overload must both come later.
+ */
+const WARM_UP_BYTES = 2 * 2 ** 30;
 /** The variation between two runs on one machine. */
 const AFTERWARDS_FRACTION_MIN = BUDGETS.afterOverloadRatePercentMin / 100;
 /** A higher ratio means that the baseline was slowed down, so the overload was too small. */
@@ -55,17 +60,22 @@ async function refusals(cluster: Cluster): Promise<number> {
 async function run(cluster: Cluster): Promise<void> {
   const { endpoints } = cluster;
   const load = { endpoints, topic: TOPIC, size: values.size, ...BODIES_ONLY };
-  const produce = () => bench('produce', { ...load, duration: CALM_DURATION });
+  const produce = () => bench('produce', { ...load, duration: `${CALM_SECONDS}s` });
   const calm = async () => {
     const runs = [];
     for (let i = 0; i < CALM_RUNS; i++) runs.push(await produce());
+    say(`without overload: ${runs.map((one) => one.messagesPerSecond).join(', ')} messages/s`);
     return {
       failed: runs.reduce((total, one) => total + one.failed, 0),
       messagesPerSecond: median(runs.map((one) => one.messagesPerSecond)),
     };
   };
-  // The first run warms up the brokers.
-  await produce();
+  for (let sentBytes = 0; sentBytes < WARM_UP_BYTES;) {
+    const { messagesPerSecond } = await produce();
+    if (messagesPerSecond === 0) throw new Error('the brokers stored no message in the warm-up');
+    say(`warming up at ${messagesPerSecond} messages/s`);
+    sentBytes += messagesPerSecond * CALM_SECONDS * Number(values.size);
+  }
   const before = (await calm()).messagesPerSecond;
   const rate = Math.ceil(2 * before);
   const seconds = Number(values.seconds);
