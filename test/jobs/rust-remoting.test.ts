@@ -4,6 +4,7 @@ import { beforeAll, expect, test } from '@jest/globals';
 import { CHECKOUT } from '../checkout.js';
 import { Program } from '../conformance/harness/program.js';
 import { startCluster, type Cluster } from '../harness/index.js';
+import { pullFields } from '../harness/remoting-client.js';
 import { runTool } from '../tools.js';
 import { describeWith } from '../with-tools.js';
 
@@ -39,6 +40,11 @@ describeWith('cargo')('rocketmq-client-rust', () => {
       timeoutMs: TIMEOUT_MS,
     }).ended;
     expect(failure).toBe('');
+    if (scenario === 'pop') {
+      // The client ignores a refused acknowledgment. That of the retry may not be sent before it ends.
+      const { fields } = await cluster.remoting().ok('QUERY_CONSUMER_OFFSET', pullFields(scenario));
+      expect(['1', '4']).toContain(fields['offset']);
+    }
     const all = facts!['deliveries'] as { body: string; reconsumeTimes: number }[];
     return all.map(({ body, reconsumeTimes }) => `${body} ${reconsumeTimes}`);
   }

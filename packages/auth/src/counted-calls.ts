@@ -38,6 +38,7 @@ const ACK_METHODS: ReadonlySet<string> = new Set([
   'UpdateOffset',
   'EndTransaction',
   'ACK_MESSAGE',
+  'BATCH_ACK_MESSAGE',
   'UPDATE_CONSUMER_OFFSET',
   'END_TRANSACTION',
 ]);

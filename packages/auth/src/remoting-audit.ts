@@ -219,5 +219,6 @@ export const REMOTING_AUDIT: Readonly<Record<keyof typeof requestCode, RemotingC
   AUTH_LIST_ACL: null,
   POP_MESSAGE: null,
   ACK_MESSAGE: null,
+  BATCH_ACK_MESSAGE: null,
   CHANGE_MESSAGE_INVISIBLETIME: null,
 };

@@ -3,6 +3,7 @@ import {
   type requestCode,
   sentTopic,
   Values,
+  batchAckBody,
   heartbeatBody,
   isPopRetryTopic,
   lockBody,
@@ -46,6 +47,14 @@ const settle: RemotingPermissions = (request) => [
   onGroup(field(request, 'consumerGroup'), 'Sub'),
   onTopic(parsePopReceipt(field(request, 'extraInfo')).topic ?? field(request, 'topic'), 'Sub'),
 ];
+function settleBatch({ body }: Frame): Permission[] {
+  const acks = batchAckBody(body);
+  const distinct = (key: 'group' | 'topic'): string[] => [...new Set(acks.map((one) => one[key]))];
+  return [
+    ...distinct('group').map((name) => onGroup(name, 'Sub')),
+    ...distinct('topic').map((name) => onTopic(name, 'Sub')),
+  ];
+}
 const read = topic('Sub', 'Get');
 
 /** The permissions to consume as a group from the topics of these subscriptions or queues. */
@@ -100,6 +109,7 @@ export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, Rem
     LITE_PULL_MESSAGE: consume,
     POP_MESSAGE: consume,
     ACK_MESSAGE: settle,
+    BATCH_ACK_MESSAGE: settleBatch,
     CHANGE_MESSAGE_INVISIBLETIME: settle,
     QUERY_ASSIGNMENT: ({ body }) => {
       const values = Values.ofJson(body);

@@ -1,5 +1,6 @@
 /* The requests of consumers in both protocols. */
 import {
+  clientLimits,
   consumeLimits,
   liteAction,
   messagesIn,
@@ -83,6 +84,19 @@ const remotingReceipt = (request: RequestName): Row =>
     return () => remoting.ok(request, { ...fields, extraInfo, offset, group: name });
   });
 
+const batchAck: Row = consumerRow(async (context) => {
+  const { remoting, name } = context;
+  const fields = { ...pullFields(name), ...POP };
+  const acks: object[] = [];
+  await fill(context, clientLimits.batchAcksMax, 1);
+  while (acks.length < clientLimits.batchAcksMax)
+    for (const { properties } of messagesIn(await remoting.ok('POP_MESSAGE', fields))) {
+      const [so, , , rq, , , q] = properties.get('POP_CK')!.split(' ').map(Number);
+      acks.push({ c: name, t: name, so, q, rq, b: [1] });
+    }
+  return () => remoting.ok('BATCH_ACK_MESSAGE', {}, { acks });
+});
+
 const grpcReceipt = (method: string): Row =>
   consumerRow(async (context) => {
     await fill(context, 1, RESPONSE_BYTES, PROPERTY_BYTES);
@@ -133,6 +147,7 @@ export const CONSUMER_ROWS: Rows = {
   'remoting/LITE_PULL_MESSAGE': remotingRead('LITE_PULL_MESSAGE'),
   'remoting/POP_MESSAGE': remotingRead('POP_MESSAGE', POP),
   'remoting/ACK_MESSAGE': remotingReceipt('ACK_MESSAGE'),
+  'remoting/BATCH_ACK_MESSAGE': batchAck,
   'remoting/CHANGE_MESSAGE_INVISIBLETIME': remotingReceipt('CHANGE_MESSAGE_INVISIBLETIME'),
   'remoting/CONSUMER_SEND_MSG_BACK': remotingReceipt('CONSUMER_SEND_MSG_BACK'),
   'remoting/QUERY_CONSUMER_OFFSET': remotingOffset('QUERY_CONSUMER_OFFSET'),

@@ -108,6 +108,73 @@ const deadLetters = async (consumerGroup: string) =>
 const committed = async (topic: string): Promise<string | undefined> =>
   (await cluster.remoting().ok('QUERY_CONSUMER_OFFSET', pullFields(topic))).fields['offset'];
 
+describe('a batch acknowledgment', () => {
+  /** The entry for one message, from the words of POP_CK that RocketMQ defines. */
+  function entryOf({ topic, properties }: StoredMessage, b: unknown = [1, 0, 0, 0, 0, 0, 0, 0]) {
+    const [so, pt, it, rq, , , q] = properties.get('POP_CK')!.split(' ').map(Number);
+    return { c: topic, t: topic, r: '0', so, q, rq, pt, it, b };
+  }
+  const ack = (client: TestRemotingClient, ...acks: object[]) =>
+    client.call('BATCH_ACK_MESSAGE', {}, { brokerName: 'broker-a', acks });
+
+  test('ends the deliveries of several topics, with the bit set of Rust or of Java', async () => {
+    const [one, other] = [
+      await popConsumer('pop-acks-1', null),
+      await popConsumer('pop-acks-2', 3),
+    ];
+    const entries = [entryOf(await one.pop()), entryOf(await other.pop(), 'AQ==')];
+    for (const _ of ['first', 'repeated'])
+      expect(await ack(one.client, ...entries)).toMatchObject({ code: responseCode.SUCCESS });
+    expect([await committed('pop-acks-1'), await committed('pop-acks-2')]).toEqual(['1', '1']);
+  });
+
+  test('does not end a later delivery, or that of another message', async () => {
+    const topic = 'pop-acks-stale';
+    const { client, pop } = await popConsumer(topic, null);
+    const [expired, current] = [await pop(1), await pop()];
+    await cluster.remoting().send(topic, 'b');
+    const next = await pop();
+    for (const entry of [
+      entryOf(expired),
+      entryOf(current, [0b10]),
+      { ...entryOf(current), rq: 0 },
+    ])
+      expect((await ack(client, entry)).code).not.toBe(responseCode.SUCCESS);
+    // It reports the refused message, and takes the other one.
+    expect((await ack(client, entryOf(expired), entryOf(next))).code).not.toBe(
+      responseCode.SUCCESS,
+    );
+    expect(await committed(topic)).toBe('0');
+    await ack(client, entryOf(current));
+    expect(await committed(topic)).toBe('2');
+  });
+
+  test('does not count where a client may have discarded the message', async () => {
+    const { client, pop } = await popConsumer('pop-acks-limit', 3);
+    await pop(1);
+    expect((await ack(client, entryOf(await pop()))).code).not.toBe(responseCode.SUCCESS);
+    expect(await committed('pop-acks-limit')).toBe('0');
+  });
+
+  test('needs the right to each group and topic, whichever name gives it', async () => {
+    const { client, pop } = await popConsumer('pop-acks-denied', null);
+    const own = entryOf(await pop());
+    const { c, t, ...rest } = own;
+    for (const foreign of [
+      { c, topic: 'foreign' },
+      { t, c: 'foreign' },
+      { c, t, T: 'foreign' },
+    ])
+      expect((await ack(client, own, { ...rest, ...foreign })).remark).toContain('no permission');
+    expect(await committed('pop-acks-denied')).toBe('0');
+  });
+
+  test('with too many messages is refused, with the limit', async () => {
+    const entry = { c: 'pop-acks', t: 'pop-acks', b: new Array(129).fill(255) };
+    expect((await ack(await connect(), entry)).remark).toContain('the limit is 1024');
+  });
+});
+
 describe("the client's retry limit", () => {
   test.each([
     { limit: 0, hours: 0, counts: [0] },

@@ -246,6 +246,7 @@ const REMOTING_ROWS: Record<RequestName, string> = {
   LITE_PULL_MESSAGE: 'C',
   POP_MESSAGE: 'C',
   ACK_MESSAGE: 'C',
+  BATCH_ACK_MESSAGE: 'C',
   CHANGE_MESSAGE_INVISIBLETIME: 'C',
   QUERY_ASSIGNMENT: 'C',
   CONSUMER_SEND_MSG_BACK: 'C',
@@ -484,7 +485,7 @@ function remotingRequest(topic: string, g: string): [Fields, object] {
   ];
   const mqSet = ['broker-a', 'broker-b'].map((brokerName) => ({ topic, brokerName, queueId: 0 }));
   const client = { clientID: MEMBER, consumerDataSet, subscriptionData: subscription };
-  return [fields, { ...fields, ...lists, ...client, mqSet }];
+  return [fields, { ...fields, ...lists, ...client, mqSet, acks: [{ c: g, t: topic, b: [1] }] }];
 }
 
 describe('the ACLs', () => {

@@ -35,6 +35,51 @@ export function lockBody(bytes: Buffer): Values {
   return body;
 }
 
+/** Messages of one queue that a BATCH_ACK_MESSAGE acknowledges. */
+export interface BatchAck {
+  readonly group: string;
+  readonly topic: string;
+  readonly queueId: number;
+  readonly offsets: readonly number[];
+  /** The `reviveQid` of their POP_CK. */
+  readonly shortHandle: number;
+}
+
+/** The body of BATCH_ACK_MESSAGE. Throws like {@link heartbeatBody}. */
+export function batchAckBody(bytes: Buffer): BatchAck[] {
+  const body = Values.ofJson(bytes);
+  const remedy = 'acknowledge them in several requests';
+  check(lengthOf(body, 'acks'), 'messages', clientLimits.batchAcksMax, remedy);
+  let count = 0;
+  return body.objects('acks').map((ack) => {
+    // Clients write the short names. RocketMQ also reads the long ones.
+    const name = (short: string, long: string): string =>
+      ack.raw(short) === undefined ? long : short;
+    const startOffset = ack.integer(name('so', 'startOffset'), 0);
+    const offsets: number[] = [];
+    for (const index of setBits(ack.raw(name('b', 'bitSet')))) {
+      check(++count, 'messages or more', clientLimits.batchAcksMax, remedy);
+      offsets.push(startOffset + index);
+    }
+    return {
+      group: ack.group(name('c', 'consumerGroup')),
+      topic: ack.topic(name('t', 'topic')),
+      queueId: ack.integer(name('q', 'queueId'), 0),
+      offsets,
+      shortHandle: ack.integer(name('rq', 'reviveQueueId'), 0),
+    };
+  });
+}
+
+/** @param bitSet the bytes of Java's `BitSet`, lowest bit first: in Base64, or as a list of numbers */
+function* setBits(bitSet: unknown): Iterable<number> {
+  const bytes: unknown = typeof bitSet === 'string' ? [...Buffer.from(bitSet, 'base64')] : bitSet;
+  if (!Array.isArray(bytes) || !bytes.every((byte) => Number.isInteger(byte)))
+    throw new MqError('BAD_REQUEST', 'bitSet must be a text in Base64, or a list of bytes');
+  for (const [at, byte] of (bytes as number[]).entries())
+    for (let bit = 0; bit < 8; bit++) if ((byte >> bit) & 1) yield 8 * at + bit;
+}
+
 function lengthOf(values: Values, name: string): number {
   const list = values.raw(name);
   return Array.isArray(list) ? list.length : 0;

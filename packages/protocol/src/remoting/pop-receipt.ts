@@ -44,7 +44,7 @@ interface PopReceipt extends RetryMarks {
   readonly offset: number;
   /** null after a change of the invisible duration, when Java clients build a new POP_CK. */
   readonly receiptHandle: string | null;
-  /** Stands for a missing `receiptHandle`. */
+  /** Stands for `receiptHandle` where a client keeps only RocketMQ's fields. */
   readonly shortHandle: number;
   /** The topic that was popped; null without a `receiptHandle`. */
   readonly topic: string | null;
@@ -54,11 +54,11 @@ interface PopReceipt extends RetryMarks {
 export function popReceiptProperty(
   { brokerGroup, topic, popTimeMs, invisibleMs }: PopResponse,
   record: Buffer,
-  receiptHandle: string,
+  { receiptHandle, shortHandle }: { receiptHandle: string; shortHandle: number },
   { isLastAttempt, minRetryLimit }: RetryMarks,
 ): string {
   const offset = storedQueueOffset(record);
-  const parsed = `${offset} ${popTimeMs} ${invisibleMs} 0 0 ${brokerGroup} ${storedQueueId(record)} ${offset} ${storedPhysicalOffset(record)}`;
+  const parsed = `${offset} ${popTimeMs} ${invisibleMs} ${shortHandle} 0 ${brokerGroup} ${storedQueueId(record)} ${offset} ${storedPhysicalOffset(record)}`;
   const last = isLastAttempt ? ` ${LAST_ATTEMPT_MARK}` : '';
   const min = minRetryLimit > 0 ? ` ${MIN_LIMIT_MARK}${minRetryLimit}` : '';
   return `POP_CK\x01${parsed} ${receiptHandle} ${TOPIC_MARK}${topic}${last}${min}\x02`;

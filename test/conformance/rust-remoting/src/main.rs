@@ -148,8 +148,6 @@ impl Scenario {
             .name_server_addr(self.nameserver.clone())
             .consume_from_where(ConsumeFromWhere::ConsumeFromFirstOffset)
             .client_rebalance(self.name != "pop")
-            // In POP mode, the client discards a delivery whose count is above this limit.
-            .max_reconsume_times(if self.name == "pop" { 0 } else { -1 })
             .build();
         consumer.subscribe(self.name.as_str(), "*").await?;
         let (sender, mut receiver) = unbounded_channel();

@@ -1,6 +1,7 @@
 import { shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
+  batchAckBody,
   responseCode,
   consumeLimits,
   fieldsResponse,
@@ -17,6 +18,7 @@ import {
   consumerRecord,
 } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
+import { notLeading } from '../../leader/common/leadership.js';
 import { needsOldBrokers } from '../../leader/metadata/migration-records.js';
 import { optionsOf } from '../../leader/metadata/options.js';
 import { READABLE, type AckTarget } from '../../messaging.js';
@@ -60,15 +62,42 @@ export const popMethods: Methods = {
       return SUCCESS;
     },
   },
+  BATCH_ACK_MESSAGE: { atLeader: batchAck },
   CHANGE_MESSAGE_INVISIBLETIME: { atLeader: changeInvisible },
 };
+
+/**
+ * The Rust client acknowledges only in this way, and Apache's proxy can. The request has no receipt
+ * handles, so the short ones stand for them. It fails if any message is refused; the others count.
+ */
+async function batchAck(
+  { messaging, quotas }: RemotingServices,
+  { request, caller }: Call,
+): Promise<FrameContent> {
+  const { receipts, role } = messaging;
+  if (!role.writable) throw notLeading();
+  const acks = batchAckBody(request.body);
+  const count = acks.reduce((sum, { offsets }) => sum + offsets.length, 0);
+  quotas.writes.admit(shareUserOf(caller), Math.max(1, count));
+  const results = acks.map(({ offsets, shortHandle, ...queue }) => {
+    const targets = offsets.map((offset) => ({
+      messageId: '',
+      receiptHandle: receipts.fullHandle(queue, offset, shortHandle),
+    }));
+    return receipts.ack(queue.group, queue.topic, targets);
+  });
+  const error = (await Promise.all(results)).flat().find((one) => one !== null);
+  if (error) throw error;
+  return SUCCESS;
+}
 
 /** A push consumer sends this request only for a message for which its listener has failed. */
 async function changeInvisible(
   services: RemotingServices,
   { fields }: Call,
 ): Promise<FrameContent> {
-  const { receipts } = services.messaging;
+  const { receipts, role } = services.messaging;
+  if (!role.writable) throw notLeading();
   const invisibleTime = fields.between('invisibleTime', 0, consumeLimits.invisibleMsMax);
   const { group, topic, target, isLastAttempt } = deliveryOf(services, fields);
   const suspend = fields.flag('suspend');
@@ -213,7 +242,12 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
     const ageMs = popTime + invisibleTime - storedBornTimestampMs(record);
     const { count, minRetryLimit } = shownRetries(retries, retryLimit, ageMs);
     const marks = { isLastAttempt, minRetryLimit };
-    const receipt = popReceiptProperty(common, record, receiptHandle, marks);
+    // A batch acknowledgment drops the marks, so it must not count where they ask for a confirmation.
+    const shortHandle =
+      minRetryLimit > 0
+        ? 0
+        : messaging.receipts.shortHandle(group, topic, { messageId: '', receiptHandle });
+    const receipt = popReceiptProperty(common, record, { receiptHandle, shortHandle }, marks);
     const delivery = recordOfDelivery(record, receipt, count);
     if (delivery !== null) return consumerRecord(delivery);
     const cause = { reason: 'no space for POP_CK', attempts: deliveryAttempt };

@@ -109,6 +109,8 @@ const CHARGED: readonly string[] = [
   'UNLOCK_BATCH_MQ',
 ];
 const IDEMPOTENT: readonly string[] = [
+  // Its handler charges each message.
+  'BATCH_ACK_MESSAGE',
   'UPDATE_CONSUMER_OFFSET',
   'END_TRANSACTION',
   'RECALL_MESSAGE',

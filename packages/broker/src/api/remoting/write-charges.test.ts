@@ -51,6 +51,14 @@ test.each([
   expect(admit.mock.calls.reduce((sum, [, writes = 1]) => sum + writes, 0)).toBe(count);
 });
 
+test('BATCH_ACK_MESSAGE costs one write for each message', async () => {
+  const api = await ApiFixture.start();
+  const admit = jest.spyOn(api.services.quotas.writes, 'admit');
+  const acks = [[0b101], [0, 1]].map((b) => ({ c: 'g', t: 't', b }));
+  await handle(api, 'BATCH_ACK_MESSAGE', Buffer.from(JSON.stringify({ acks })));
+  expect(admit.mock.calls).toEqual([['a', 3]]);
+});
+
 test.each([
   ['SEND_MESSAGE_V2', 1],
   ['PULL_MESSAGE', 0],

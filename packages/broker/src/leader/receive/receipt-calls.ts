@@ -121,13 +121,15 @@ export class ReceiptCalls {
 
   /**
    * A short receipt handle: 31 bits that stand for the handle until its message is redelivered.
-   * @returns 0 unless the message is in flight
+   * @returns 0 unless the handle is that of the message's current delivery
    * @throws MqError INVALID_RECEIPT_HANDLE
    */
   shortHandle(group: string, named: string, target: AckTarget): number {
-    this.#options.leadership.requireLeader();
     const { receipt, topic } = this.#parse(target, group, named);
-    return this.#shortHandleOf({ group, topic, queueId: receipt.queueId }, receipt.queueOffset);
+    const { queueId, queueOffset, leaseId } = receipt;
+    const state = this.#options.tables.delivery(group, topic, queueId)?.state;
+    if (state?.check(queueOffset, leaseId) === 'stale') return 0;
+    return this.#shortHandleOf({ group, topic, queueId }, queueOffset);
   }
 
   /**
