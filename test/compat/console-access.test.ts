@@ -111,7 +111,7 @@ describeWith('chromium')('the console on a secured cluster', () => {
     await confirm('Create user');
     await page.getByRole('row', { name: /^shop/ }).getByRole('button', { name: 'Grant' }).click();
     await dialog.getByRole('textbox', { name: 'Topics' }).fill('shop-*');
-    await dialog.getByText(`raftmq acl grant shop --role producer --topic 'shop-*'`).waitFor();
+    await dialog.getByText(`raftmq acl grant shop --role producer --topic "shop-*"`).waitFor();
     await confirm('Grant');
 
     await page.getByRole('tab', { name: 'Check' }).click();

@@ -164,7 +164,10 @@ describeWith('chromium')('the console shows the cluster', () => {
         ),
       'the users of the survivor are outdated',
     );
-    await expect(owner.history({ topic: 'orders' })).rejects.toThrow('cannot check credentials');
+    expect(await owner.history({ topic: 'orders' })).toMatchObject({
+      samples: [],
+      missing: [{ reason: expect.stringContaining('cannot check credentials') }],
+    });
     const api = `${securedUrl}/api/v1`;
     for (const user of ['oncall', 'former']) {
       const data = { user, password: credentialsOf('former').secretKey };

@@ -52,7 +52,7 @@ describeWith('chromium')('the console: remedies for a consumer group', () => {
     await dialog.getByLabel('SQL92 condition').fill('canary = 1');
     await dialog.getByLabel('The group does not consume in order').check();
     expect(await confirm(dialog)).toBe(
-      "raftmq lane open billing-canary --of billing --where 'canary = 1' --unordered",
+      'raftmq lane open billing-canary --of billing --where "canary = 1" --unordered',
     );
     await send('billing', 5);
     await send('billing', 4, { canary: '1' });
