@@ -19,7 +19,12 @@ export interface Example {
 
 /** The code blocks of a page in `docs/` that can be run, in their order. */
 export function examplesOf(page: string): readonly Example[] {
-  const blocks = readFileSync(join(DOCS, page), 'utf8').matchAll(/(.*)\n+```(\w*)\n([^]*?)^```/gm);
+  // A block in a list item is indented. It counts if a comment names its test.
+  const text = readFileSync(join(DOCS, page), 'utf8').replace(
+    /^( +)<!-- .* -->\n\1```\w+\n[^]*?^\1```/gm,
+    (block, indent: string) => block.replace(new RegExp(`^${indent}`, 'gm'), ''),
+  );
+  const blocks = text.matchAll(/(.*)\n+```(\w*)\n([^]*?)^```/gm);
   const examples: Example[] = [];
   let packages: readonly string[] = [];
   for (const [, before = '', language = '', code = ''] of blocks) {

@@ -61,7 +61,8 @@ describeWith('minio')('a clone of a master with S3', () => {
     await staging.eventually('the copy says why it does not use the bucket', async () =>
       (await findingsOf(staging, 's3-failing')).includes('raftmq detach'),
     );
-    expect(await findingsOf(cluster, 'copy-refused')).toContain(copy.grpc);
+    // The copy does not even call the slave of its original.
+    expect(await findingsOf(cluster, 'copy-refused')).toBe('[]');
     expect(await objects()).toEqual(keys);
 
     await copy.stop();

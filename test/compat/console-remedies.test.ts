@@ -47,9 +47,12 @@ describeWith('chromium')('the console: remedies for a consumer group', () => {
   test('opens a lane, shows it beside its group, retries its messages, and closes it', async () => {
     await create('billing');
     const page = await app.tab.open('/groups/billing');
+    // The group has no member yet, so the preview is refused until the box is checked.
+    app.tab.expectStatus(409);
     const dialog = await open('Open lane');
     await dialog.getByLabel('Rule').selectOption('where');
     await dialog.getByLabel('SQL92 condition').fill('canary = 1');
+    await dialog.getByText('confirm that the group is unordered').waitFor();
     await dialog.getByLabel('The group does not consume in order').check();
     expect(await confirm(dialog)).toBe(
       'raftmq lane open billing-canary --of billing --where "canary = 1" --unordered',

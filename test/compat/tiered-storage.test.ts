@@ -14,6 +14,7 @@ import {
   type ClusterNode,
 } from '../harness/index.js';
 import { messagingClient, SLOW_S3_MESSAGE } from '../harness/messaging.js';
+import { pullFields } from '../harness/remoting-client.js';
 import { startS3Server, type S3Server } from '../s3/servers.js';
 import { describeWith } from '../with-tools.js';
 
@@ -147,7 +148,16 @@ for (const kind of ['minio', 'garage'] as const)
       expect(await cluster.transcript('raft scrub --timeout 1s')).toMatch(/^1 .*damaged.*s3/s);
       await followAdvice(cluster, 's3-object-missing', {
         says: '"raftmq raft accept-loss broker-a"',
-        request: () => cluster.remoting().pull('old'),
+        async request() {
+          // A pull of lost messages only names the offset after them, as for a filter.
+          const client = cluster.remoting();
+          const { fields } = await client.call('PULL_MESSAGE', {
+            ...pullFields('old'),
+            sysFlag: 6,
+          });
+          expect(Number(fields['nextBeginOffset'])).toBeGreaterThan(0);
+          await client.pull('old', { queueOffset: fields['nextBeginOffset']! });
+        },
       });
     });
   });
