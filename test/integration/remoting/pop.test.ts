@@ -118,10 +118,8 @@ describe('a batch acknowledgment', () => {
     client.call('BATCH_ACK_MESSAGE', {}, { brokerName: 'broker-a', acks });
 
   test('ends the deliveries of several topics, with the bit set of Rust or of Java', async () => {
-    const [one, other] = [
-      await popConsumer('pop-acks-1', null),
-      await popConsumer('pop-acks-2', 3),
-    ];
+    const one = await popConsumer('pop-acks-1', null);
+    const other = await popConsumer('pop-acks-2', 3);
     const entries = [entryOf(await one.pop()), entryOf(await other.pop(), 'AQ==')];
     for (const _ of ['first', 'repeated'])
       expect(await ack(one.client, ...entries)).toMatchObject({ code: responseCode.SUCCESS });
@@ -131,7 +129,8 @@ describe('a batch acknowledgment', () => {
   test('does not end a later delivery, or that of another message', async () => {
     const topic = 'pop-acks-stale';
     const { client, pop } = await popConsumer(topic, null);
-    const [expired, current] = [await pop(1), await pop()];
+    const expired = await pop(1);
+    const current = await pop();
     await cluster.remoting().send(topic, 'b');
     const next = await pop();
     for (const entry of [
