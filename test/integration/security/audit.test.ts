@@ -44,6 +44,7 @@ describe('a request that is not audited', () => {
     const names = Object.keys(requestCode) as (keyof typeof requestCode)[];
     const others = names.filter((name) => !reads.test(name) && !messaging.test(name));
     expect(others.filter((name) => !REMOTING_AUDIT[name]).sort()).toEqual([
+      'BATCH_ACK_MESSAGE',
       'CHANGE_MESSAGE_INVISIBLETIME',
       'CONSUMER_SEND_MSG_BACK',
       'END_TRANSACTION',
