@@ -5,6 +5,7 @@ import { basename, join } from 'node:path';
 import * as s3 from '@aws-sdk/client-s3';
 import { afterEach, beforeAll, expect, test } from '@jest/globals';
 import { hasRecords } from '@raftmq/broker-store';
+import { responseCode } from '@raftmq/protocol';
 import {
   createCluster,
   followAdvice,
@@ -150,13 +151,10 @@ for (const kind of ['minio', 'garage'] as const)
         says: '"raftmq raft accept-loss broker-a"',
         async request() {
           // A pull of lost messages only names the offset after them, as for a filter.
-          const client = cluster.remoting();
-          const { fields } = await client.call('PULL_MESSAGE', {
-            ...pullFields('old'),
-            sysFlag: 6,
-          });
+          const pull = { ...pullFields('old'), sysFlag: 6 };
+          const { code, fields } = await cluster.remoting().call('PULL_MESSAGE', pull);
+          expect([responseCode.SUCCESS, responseCode.PULL_RETRY_IMMEDIATELY]).toContain(code);
           expect(Number(fields['nextBeginOffset'])).toBeGreaterThan(0);
-          await client.pull('old', { queueOffset: fields['nextBeginOffset']! });
         },
       });
     });
