@@ -1,6 +1,5 @@
 /* The requests of consumers in both protocols. */
 import {
-  clientLimits,
   consumeLimits,
   liteAction,
   messagesIn,
@@ -88,8 +87,8 @@ const batchAck: Row = consumerRow(async (context) => {
   const { remoting, name } = context;
   const fields = { ...pullFields(name), ...POP };
   const acks: object[] = [];
-  await fill(context, clientLimits.batchAcksMax, 1);
-  while (acks.length < clientLimits.batchAcksMax)
+  await fill(context, ackEntriesMax, 1);
+  while (acks.length < ackEntriesMax)
     for (const { properties } of messagesIn(await remoting.ok('POP_MESSAGE', fields))) {
       const [so, , , rq, , , q] = properties.get('POP_CK')!.split(' ').map(Number);
       acks.push({ c: name, t: name, so, q, rq, b: [1] });

@@ -119,8 +119,6 @@ export const clientLimits = {
   heartbeatSubscriptionsMax: 8_192,
   /** Queues of one LOCK_BATCH_MQ or UNLOCK_BATCH_MQ request. */
   lockedQueuesMax: 4_096,
-  /** Messages of one BATCH_ACK_MESSAGE request. */
-  batchAcksMax: 1_024,
   /** Topics or subscriptions in the Settings of a gRPC client. */
   settingsEntriesMax: 4_096,
   /** A request of the messaging service other than SendMessage and Telemetry. */

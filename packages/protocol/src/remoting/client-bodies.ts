@@ -1,7 +1,7 @@
 /* Parses the JSON bodies whose lists are limited by `clientLimits`. */
 
 import { MqError } from '@raftmq/base';
-import { clientLimits } from '../model/limits.js';
+import { clientLimits, consumeLimits } from '../model/limits.js';
 import { isPopRetryTopic } from '../model/names.js';
 import { Values } from './values.js';
 
@@ -49,7 +49,7 @@ export interface BatchAck {
 export function batchAckBody(bytes: Buffer): BatchAck[] {
   const body = Values.ofJson(bytes);
   const remedy = 'acknowledge them in several requests';
-  check(lengthOf(body, 'acks'), 'messages', clientLimits.batchAcksMax, remedy);
+  check(lengthOf(body, 'acks'), 'messages', consumeLimits.ackEntriesMax, remedy);
   let count = 0;
   return body.objects('acks').map((ack) => {
     // Clients write the short names. RocketMQ also reads the long ones.
@@ -58,7 +58,7 @@ export function batchAckBody(bytes: Buffer): BatchAck[] {
     const startOffset = ack.integer(name('so', 'startOffset'), 0);
     const offsets: number[] = [];
     for (const index of setBits(ack.raw(name('b', 'bitSet')))) {
-      check(++count, 'messages or more', clientLimits.batchAcksMax, remedy);
+      check(++count, 'messages or more', consumeLimits.ackEntriesMax, remedy);
       offsets.push(startOffset + index);
     }
     return {
